@@ -13,7 +13,7 @@ pub enum StartError {
     /// A log, a snapshot or the row store could not be opened.
     #[error("cannot open storage: {0}")]
     Storage(#[from] io::Error),
-    /// A build with another data format wrote the data directory. Nothing in it was modified.
+    /// The data directory was written by a build that uses a different data format. The directory was not modified.
     #[error(
         "the data directory {} has data format {found}, but this build uses format {expected}. It was left unchanged: run the \
          build that wrote it, or use an empty directory",
@@ -61,7 +61,7 @@ pub enum InitError {
     /// A node could not be reached or could not open its replicas. Holds the node and the cause.
     #[error("node {0} is unavailable: {1}")]
     Unreachable(NodeId, String),
-    /// The node runs a build with another data format.
+    /// The given node runs a build with a different data format. Also holds the error message.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
     /// The cluster was created, but a shard has no leader yet. Calling `init` again resumes the initialization.
@@ -90,7 +90,8 @@ pub enum ProposeError {
     /// The command is larger than [`crate::limits::COMMAND_MAX_BYTES`].
     #[error("the command exceeds the maximum size")]
     TooLarge,
-    /// The leader's disk is nearly full and no other node can lead. The command was not proposed.
+    /// The command was not proposed, because the leader's disk is nearly full and no other node can take over as
+    /// leader.
     #[error("the cluster is out of disk space")]
     DiskFull,
     /// The command failed the leader's validation and was not proposed.
@@ -101,7 +102,8 @@ pub enum ProposeError {
     Stopped,
 }
 
-/// The reason why a leader rejected a command before proposing it. Committing such a command would stop replicas.
+/// The reason why a leader rejected a command without adding it to the log. If such a command were committed, replicas
+/// would be unable to apply it and would stop.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 pub enum InvalidCommand {
     /// The leader's build cannot decode the command. Holds the decoder's error.
@@ -120,7 +122,7 @@ pub enum InvalidCommand {
 /// An error from a linearizable read. The read is safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// No leader was reached within the deadline, or it could not confirm its leadership.
+    /// The read timed out because the shard's leader was unreachable or could not confirm that it is still the leader.
     #[error("shard {0} has no reachable leader")]
     NoLeader(ShardId),
     /// This node has no replica of the shard.
@@ -146,10 +148,11 @@ pub enum MembershipError {
     /// The node could not be reached or could not open its replicas. Holds the node and the cause.
     #[error("node {0} is unavailable: {1}")]
     Unreachable(NodeId, String),
-    /// The node runs a build with another data format.
+    /// The given node runs a build with a different data format. Also holds the error message.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
-    /// The change would leave the shard without a safe quorum.
+    /// The change was rejected because the shard would have too few voters, or too few responsive ones, to keep a
+    /// quorum safely.
     #[error("shard {shard}: the change would put the quorum at risk: {reason}")]
     QuorumAtRisk {
         /// The shard whose quorum would be at risk.
@@ -157,11 +160,11 @@ pub enum MembershipError {
         /// An explanation, such as how many voters would remain.
         reason: String,
     },
-    /// The change did not finish in time. Repeating the request resumes it. Holds the shard and the last cause of
-    /// delay.
+    /// The change did not finish in time. Repeat the request to resume it. Holds the shard and the most recent reason
+    /// for the delay.
     #[error("shard {0}: the change timed out: {1}")]
     Timeout(ShardId, String),
-    /// A node's build is too old for the version of the log format that is enabled or is about to be enabled.
+    /// A node's build is too old to support the cluster's current or requested log format version.
     #[error("shard {shard}: {reason}")]
     TooOld {
         /// The shard that rejected the change.

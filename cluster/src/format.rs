@@ -14,7 +14,8 @@ use crate::version::UNRECORDED;
 
 /// The file in a data directory that holds its format as decimal text.
 const FILE: &str = "format";
-/// The names of the files and subdirectories whose presence shows that a data directory already holds data.
+/// The file and subdirectory names that mark a data directory as nonempty. If any of them exists, a node has stored
+/// data there.
 const DATA: [&str; 3] = ["identity", "rows", "shards"];
 
 /// Checks that a build with data format `format` may use the data directory `dir`, without modifying it.
@@ -51,7 +52,8 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
     }
 }
 
-/// Checks `dir`, creates it if needed, and records its format. The record is durable before the caller writes any data.
+/// Creates the data directory `dir` if needed, after checking that it is compatible with data format `format`. The
+/// format number is synced to disk before the caller writes any data.
 pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     check_data_dir(dir, format)?;
     let file = dir.join(FILE);

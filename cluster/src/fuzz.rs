@@ -6,8 +6,8 @@ use futures::FutureExt;
 use crate::raft::frames::{ChangeFrame, OpenFrame, ProposeFrame, unpack};
 use crate::transport::{PeerAddress, read_all};
 
-/// Parses `bytes` as frames from an unauthenticated peer and from an authenticated one, then decodes their bodies as
-/// requests.
+/// Fuzzes the decoding of messages between nodes. Parses `bytes` as a stream of frames, once as an unauthenticated
+/// peer's and once as an authenticated peer's, and decodes each body as a request.
 pub fn frames(bytes: &[u8]) {
     for is_trusted in [false, true] {
         // The input is in memory, so the future is ready at once.

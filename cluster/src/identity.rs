@@ -15,12 +15,12 @@ use crate::transport::{NodeId, PeerAddress};
 
 /// The magic number at the start of the identity file. A CRC-32 of the content follows it.
 ///
-/// Old builds (data format 1) do not check a data directory's format. They fail to start because they do not recognize
-/// this magic number.
+/// It also keeps old builds (data format 1) from using a newer data directory. Those builds do not check the
+/// directory's format, but they refuse to start with an unknown magic number.
 const MAGIC: &[u8; 4] = b"KAI2";
 const MAX_BYTES: usize = 1 << 20;
 
-/// The content of the identity file.
+/// The content of a node's identity file: its own ID, its cluster's ID, and the cluster's shards and nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Membership {
     pub(crate) node: NodeId,
@@ -71,7 +71,7 @@ impl Identity {
         self.known.lock().clone()
     }
 
-    /// Replaces the identity on disk, then in memory. Does nothing if it is unchanged.
+    /// Saves `wanted` to the identity file and then updates the cached copy. Does nothing if the content is unchanged.
     pub(crate) fn set(&self, wanted: Membership) -> io::Result<()> {
         self.replace(&mut self.known.lock(), wanted)
     }
@@ -101,7 +101,7 @@ impl Identity {
     }
 }
 
-/// Verifies the magic number and checksum, and returns the content that follows them.
+/// Verifies the magic number and checksum of an identity file, and returns the content that follows them.
 fn checked(bytes: &[u8]) -> Result<&[u8], String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, content)) if u32::from_le_bytes(*sum) == crc32fast::hash(content) => Ok(content),

@@ -4,7 +4,7 @@
 //! process with `FAILPOINTS="name=return"` and `fail::FailScenario::setup()`. The bugs are compiled out without the
 //! `failpoints` feature, which only tests use.
 
-/// Returns whether the named bug is enabled.
+/// Returns whether a test has enabled the deliberate bug (a failpoint) called `name`.
 #[inline]
 pub(crate) fn put_in(name: &str) -> bool {
     fail::fail_point!(name, |_| true);

@@ -6,14 +6,16 @@ use std::time::Duration;
 pub const BATCH_MAX_COMMANDS: usize = 256;
 /// Maximum total size of the commands in one log entry, in bytes.
 pub const BATCH_MAX_BYTES: usize = 256 << 10;
-/// Minimum number of queued commands needed to propose another batch, indexed by the number of batches in flight.
+/// Minimum number of queued commands needed to propose another batch. Element `n` applies while `n` batches are in
+/// flight.
 ///
-/// The array's length is the maximum number of batches in flight. Small batches are delayed because every batch costs
-/// one log entry, two appends and three flushes, regardless of its size.
+/// The array's length is the maximum number of batches in flight. Waiting for larger batches saves work, because every
+/// batch costs one log entry, two appends and three flushes regardless of its size.
 pub const BATCH_MIN_COMMANDS: [usize; 8] = [1, 4, 32, 64, 128, 128, 256, 256];
 /// Maximum number of commands queued on a shard's leader. Further commands are rejected as overloaded.
 pub const PROPOSER_QUEUE: usize = 16_384;
-/// Number of slots in [`PROPOSER_QUEUE`] that are reserved for routing decisions and timers.
+/// The share of a leader's command queue ([`PROPOSER_QUEUE`]) that is reserved for routing decisions and timers, in
+/// commands. Client commands cannot use it.
 pub const PROPOSER_RESERVED: usize = 2_048;
 /// Maximum size of one command, in bytes.
 pub const COMMAND_MAX_BYTES: usize = 128 << 10;
@@ -30,7 +32,8 @@ pub const LINK_CALLS_MAX: usize = 16_384;
 pub const LINK_CALLS_MAX_BYTES: usize = 64 << 20;
 /// Maximum size of a handshake message or a close reason, in bytes. Unauthenticated peers may send nothing larger.
 pub const HELLO_MAX_BYTES: usize = 1 << 10;
-/// Maximum number of pending handshakes from unknown addresses. A new connection evicts the oldest.
+/// Maximum number of pending handshakes from addresses that are not known to belong to cluster members. At the limit, a
+/// new connection evicts the oldest one.
 pub const HANDSHAKES_MAX: usize = 128;
 /// Maximum number of pending handshakes from the addresses of cluster members. A new connection evicts the oldest.
 pub const HANDSHAKES_OF_MEMBERS_MAX: usize = 128;
@@ -42,13 +45,15 @@ pub const READ_MAX_BYTES: usize = 1 << 20;
 pub const PROPOSER_QUEUE_BYTES: usize = 64 << 20;
 /// Maximum number of AppendEntries requests in flight to one follower of a shard.
 pub const APPENDS_IN_FLIGHT: usize = 32;
-/// Maximum delay before a follower is notified of a commit while entries are being replicated.
+/// How long a busy leader may postpone telling a follower about a commit. The delay lets the notification travel with
+/// the next log entries.
 pub const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(10);
 /// Capacity of a follower's queue of AppendEntries requests, per shard and leader.
 pub const APPEND_LANE: usize = 128;
 /// Size of one chunk of a snapshot transfer, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
-/// The `nice` value of the thread that builds a snapshot. A million conversations take seconds of CPU time.
+/// The scheduling priority (`nice` value) of the thread that builds a snapshot. The priority is low because a snapshot
+/// of a million conversations takes seconds of CPU time.
 pub const SNAPSHOT_NICE: i32 = 10;
 /// Number of bytes written to a snapshot file between syncs, so that one large sync does not delay log flushes.
 pub const SNAPSHOT_PACE_BYTES: usize = 2 << 20;
@@ -56,24 +61,26 @@ pub const SNAPSHOT_PACE_BYTES: usize = 2 << 20;
 ///
 /// sled 0.34 would store much larger values in blob files, which it never syncs.
 pub const ROW_VALUE_MAX_BYTES: usize = 128 << 10;
-/// Number of unflushed bytes in a shard's log above which `append` blocks.
+/// Maximum number of unflushed bytes in a shard's log. Beyond this limit, `append` blocks until a flush completes.
 pub const LOG_UNFLUSHED_MAX_BYTES: usize = 64 << 20;
 /// Maximum size of one log file, in bytes. Entries in the newest file are always cached in memory.
 pub const LOG_CHUNK_BYTES: usize = 8 << 20;
-/// Number of padding records (not bytes) written per flush when a log file is filled to force a rotation. Appends wait
-/// during each step.
+/// Number of padding records to write at a time when forcing the log to start a new file. The log only rotates a full
+/// file, and padding in small steps avoids blocking appends for long.
 pub const LOG_PADDING_RECORDS: usize = 1_000;
 /// Size of a shard's log entry cache, in bytes, not counting the entries of the newest file.
 pub const LOG_CACHE_BYTES: usize = 8 << 20;
 /// Maximum size of a key in the row store, in bytes.
 pub const ROW_KEY_MAX_BYTES: usize = 1 << 10;
-/// Size of the queued keys and values, in bytes, above which `RowStore::write` blocks.
+/// Maximum total size of the rows waiting to be written to the row store, in bytes. Beyond this limit,
+/// `RowStore::write` blocks.
 pub const ROWS_PENDING_MAX_BYTES: usize = 64 << 20;
 /// The `nice` value of the row store's writer thread. Writes do not wait for this thread unless its queue is full.
 pub const ROWS_WRITER_NICE: i32 = 5;
-/// Maximum number of runs (groups of consecutive rows stored as one value) in one write batch of the row store.
+/// Maximum size of one write batch of the row store, in runs. A run is a group of consecutive rows stored as one value.
 ///
-/// Readers are blocked while a batch is written. A row outside a run counts as [`ROWS_RUN_TYPICAL`] runs.
+/// The limit exists because readers are blocked while a batch is written. A row that is stored on its own counts as
+/// [`ROWS_RUN_TYPICAL`] runs.
 pub const ROWS_BATCH_MAX: usize = 16_384;
 /// Maximum size of one write batch of the row store, in bytes. The batch's last write may exceed it.
 pub const ROWS_BATCH_MAX_BYTES: usize = 8 << 20;
@@ -89,7 +96,8 @@ pub const ROWS_BATCH_DELAY: Duration = Duration::from_secs(2);
 pub const ROWS_EXPORT_SCAN_MAX: usize = 50_000;
 /// Size of sled's page cache, in bytes.
 pub const ROWS_CACHE_BYTES: u64 = 32 << 20;
-/// Minimum number of dummy reads after each write batch. sled reclaims memory only once per this many operations.
+/// Minimum number of dummy reads that the row store performs after each write batch. The reads prompt the sled database
+/// to free memory, which it does only once per this many operations.
 pub const ROWS_OPERATIONS_MIN: usize = 128;
 /// Interval at which other nodes are polled for the versions of the log format that they support.
 pub const VERSION_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -104,7 +112,7 @@ pub const DIGESTS_RETAINED: usize = 4_096;
 pub const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the data directory's size is measured. Each measurement visits every file.
 pub const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(10);
-/// The disk's size is divided by this number to get the low-space threshold, which is then clamped between
+/// Sets the low disk space threshold as a fraction of the disk's size: 100 means 1%. The threshold is clamped between
 /// [`DISK_LOW_MIN_BYTES`] and [`DISK_LOW_MAX_BYTES`].
 ///
 /// A node with less free space than the threshold leads a shard only if no other node can.
@@ -116,32 +124,36 @@ pub const DISK_LOW_MIN_BYTES: u64 = 64 << 20;
 pub const DISK_LOW_MAX_BYTES: u64 = 1 << 30;
 /// How long a shard must be without a leader before a node that is low on disk space stands for election.
 pub const DISK_LOW_ELECTION_DELAY: Duration = Duration::from_secs(3);
-/// Number of one-second samples whose median estimates the flush latency of a shard's log.
+/// Number of one-second samples kept to estimate the flush latency of a shard's log. The estimate is their median.
 pub const FLUSH_SECONDS: usize = 5;
-/// Minimum number of one-second samples within [`FLUSH_WINDOW`] needed to estimate the flush latency.
+/// Minimum number of samples needed to estimate a log's flush latency. Each sample covers one second and must be newer
+/// than [`FLUSH_WINDOW`].
 pub const FLUSH_SECONDS_MIN: usize = 3;
 /// Maximum age of a flush latency sample.
 pub const FLUSH_WINDOW: Duration = Duration::from_secs(10);
-/// Flush latency above which a leader transfers leadership, if another voter's disk is much faster.
+/// The log flush latency threshold for a slow disk. A leader that exceeds it transfers leadership if another voter's
+/// disk is much faster.
 pub const SLOW_FLUSH: Duration = Duration::from_millis(100);
-/// How many times faster another voter's disk must be for a leader with a slow disk to transfer leadership to it.
+/// A leader with a slow disk transfers leadership only to a voter whose disk is at least this many times faster.
 pub const SLOW_DISK_RATIO: u32 = 4;
 /// How long a leader's disk must stay slow before it transfers leadership.
 pub const SLOW_DISK_DURATION: Duration = Duration::from_secs(3);
-/// Minimum time between a shard's leadership transfers for a slow disk, across all nodes. It prevents two slow nodes
-/// from passing leadership back and forth.
+/// Minimum time between two leadership transfers of a shard that are caused by a slow disk, whichever node starts them.
+/// It prevents two slow nodes from passing leadership back and forth.
 pub const SLOW_DISK_COOLDOWN: Duration = Duration::from_secs(30);
 /// Initial delay between attempts to reopen a replica that closed, for example on a full disk. It doubles up to
 /// [`RECOVERY_BACKOFF_MAX`].
 pub const RECOVERY_BACKOFF_MIN: Duration = Duration::from_millis(500);
 /// Maximum delay between attempts to reopen a closed replica.
 pub const RECOVERY_BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// Timeout for one round in which a leader confirms its leadership with a quorum before serving reads.
+/// How long a leader waits for a quorum to confirm that it is still the leader. It needs this confirmation before it
+/// serves reads.
 pub const QUORUM_ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a follower waits for a read index from the leader. It covers the quorum round in progress and the next one.
+/// How long a follower waits for the leader to answer a Raft ReadIndex request. It allows for two leadership checks,
+/// because one may already be in progress when the request arrives.
 pub const READ_INDEX_TIMEOUT: Duration = QUORUM_ROUND_TIMEOUT.saturating_mul(2);
-/// Maximum difference between a leader's clock and the cluster's median, in milliseconds. Beyond it, the leader
-/// transfers leadership.
+/// Maximum difference between a leader's clock and the median of the nodes' clocks, in milliseconds. A leader that
+/// exceeds it transfers leadership.
 pub const CLOCK_SKEW_MAX_MS: u64 = 500;
 
 // sled stores a page of 16 values as a blob if it exceeds a quarter of a segment. Even 16 full runs, each with a row of

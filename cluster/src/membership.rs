@@ -21,7 +21,7 @@ use crate::transport::{NodeId, PeerAddress};
 const CAUGHT_UP_ENTRIES: u64 = 64;
 /// Timeout for committing one step of a membership change.
 const STEP: Duration = Duration::from_secs(10);
-/// Minimum number of voters that tolerates one failure.
+/// The smallest number of voters that lets a shard survive the failure of one node.
 const SAFE_VOTERS: usize = 3;
 
 impl Replica {
@@ -62,10 +62,10 @@ impl Replica {
         done(self.raft.client_write(entry).await.map(drop))
     }
 
-    /// Completes a joint consensus that a previous leader left unfinished.
+    /// Completes a membership change that a previous leader left in Raft's joint consensus phase.
     ///
-    /// A joint configuration needs quorums of both the old and the new voters, so a single failure could stop the
-    /// shard.
+    /// In that phase, every commit needs a quorum of both the old and the new voters, so a single failure could stop
+    /// the shard.
     async fn leave_joint(&self) -> ChangeResponse {
         let is_joint = {
             let metrics = self.raft.server_metrics();

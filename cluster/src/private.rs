@@ -37,15 +37,15 @@ pub fn create_directory(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)
 }
 
-/// Restricts a directory to its owner if users outside its group have access to it.
+/// Makes a directory accessible only to its owner, if it currently grants any permission to "other" users.
 ///
-/// If another user owns the directory, as is common for the root of a container volume, its entries are restricted
-/// instead.
+/// If this process does not own the directory, the entries inside it are restricted instead. This is common for the
+/// root of a container volume.
 ///
 /// # Errors
 ///
-/// Returns a message that names an entry that is still accessible and the command that fixes it. Callers should treat
-/// this as a warning.
+/// Returns a message if an entry remains accessible. The message names the entry and the command that fixes it. Callers
+/// should treat this as a warning.
 pub fn close(folder: &Path) -> Result<(), String> {
     let Ok(about) = fs::metadata(folder) else {
         return Ok(()); // It will be created later, with private permissions.

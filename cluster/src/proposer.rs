@@ -41,16 +41,18 @@ struct Waiting {
     answer: Answer,
 }
 
-/// The destination of a command's response. If it is dropped, the caller sees an unknown outcome.
+/// Where to send the response to a proposed command. If this is dropped without a response, the caller is told that the
+/// outcome is unknown.
 pub(crate) enum Answer {
-    /// A caller on this node.
+    /// A channel to a caller on this node.
     Here(oneshot::Sender<ProposeResponse>),
-    /// A command that another node forwarded as part of a bundle. Holds the bundle's responses and the command's index
-    /// among them. The forwarding node enforces the deadline.
+    /// A position in the combined response to a bundle of commands that another node forwarded. Holds the shared list
+    /// of responses and this command's index in it. The forwarding node enforces the deadline.
     InBundle(Arc<BundleReplies>, usize),
 }
 
-/// The responses to a bundle of forwarded commands. They are sent on drop, once no command is pending.
+/// Collects the responses to a bundle of commands that another node forwarded. They are sent as one message when this
+/// is dropped, which happens once no command is pending.
 pub(crate) struct BundleReplies {
     shard: ShardId,
     answers: Mutex<Vec<ProposeResponse>>,
@@ -65,8 +67,8 @@ impl Drop for BundleReplies {
     }
 }
 
-/// Waits for the response sent to an [`Answer::Here`]. The outcome is unknown if the deadline passes or the sender is
-/// dropped.
+/// Waits for the response to a command that was proposed on this node (see [`Answer::Here`]). Returns `Unknown` if the
+/// deadline passes or the sender is dropped.
 pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeResponse>) -> ProposeResponse {
     match tokio::time::timeout_at(deadline, answered).await {
         Ok(Ok(answer)) => answer,

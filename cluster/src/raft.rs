@@ -73,7 +73,8 @@ pub(crate) fn all_voters(nodes: &BTreeMap<NodeId, PeerAddress>) -> io::Result<Me
 
 /// Builds and validates the openraft configuration that all shards share.
 ///
-/// `leader_restore` is always `Some(false)`, except in the simulation test that injects the leader restore bug.
+/// `leader_restore` controls whether a restarted leader resumes its term. That is unsafe, so it is `Some(false)` except
+/// in the simulation test that deliberately injects the bug.
 pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<Arc<RaftConfig>, StartError> {
     let times = &config.raft;
     let settings = RaftConfig {

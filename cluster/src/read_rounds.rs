@@ -13,14 +13,14 @@ pub(crate) struct Rounds(Mutex<Waiting>);
 #[derive(Default)]
 struct Waiting {
     reads: Vec<oneshot::Sender<ReadResponse>>,
-    /// Whether a task is already performing leadership checks. That task starts another check as long as reads are
-    /// waiting.
+    /// Whether a task is already confirming leadership on behalf of waiting reads. The task repeats the check until no
+    /// reads are waiting.
     runs: bool,
 }
 
 impl Rounds {
-    /// Registers a read for the next leadership check. Returns a receiver for the response, and whether the caller must
-    /// start [`Self::run`].
+    /// Queues a read until the next time that the leader confirms its leadership. Returns a receiver for the response
+    /// and a flag. If the flag is `true`, no check is running and the caller must start [`Self::run`].
     pub(crate) fn join(&self) -> (oneshot::Receiver<ReadResponse>, bool) {
         let (read, answer) = oneshot::channel();
         let waiting = &mut *self.0.lock();
@@ -28,8 +28,8 @@ impl Rounds {
         (answer, !std::mem::replace(&mut waiting.runs, true))
     }
 
-    /// Takes the waiting reads for the leadership check that starts now. Returns `None` if no reads are waiting, in
-    /// which case the caller must stop checking.
+    /// Removes and returns the reads that the next leadership check will serve. Returns `None` if no reads are waiting,
+    /// in which case the caller must stop running checks.
     pub(crate) fn next(&self) -> Option<Vec<oneshot::Sender<ReadResponse>>> {
         let waiting = &mut *self.0.lock();
         waiting.reads.retain(|read| !read.is_closed());

@@ -1,10 +1,10 @@
-//! Disaster recovery after a permanent loss of quorum, which turns a surviving node into a new single-node cluster.
+//! Disaster recovery after a permanent loss of quorum. It turns a surviving node into a new single-node cluster.
 //!
-//! Recovery runs offline on the node's data directory. It appends a membership entry to each shard's log that makes
-//! this node the only member, in a term above any that the node has seen.
+//! Recovery runs offline on the node's data directory. It appends an entry to each shard's log that makes this node the
+//! only member. The entry's term is higher than any that the node has seen.
 //!
-//! Entries that only the lost nodes had are gone. Uncommitted entries on this node become committed, so commands that
-//! were never acknowledged may take effect.
+//! Entries that were stored only on the lost nodes cannot be recovered. Uncommitted entries on this node become
+//! committed, so commands that were never acknowledged may take effect.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,7 +27,7 @@ pub enum RecoveryError {
     /// The data directory does not belong to a cluster.
     #[error("the data directory does not belong to a cluster")]
     NoCluster,
-    /// This node lacks replicas of the listed shards, whose data would be lost.
+    /// This node has no replica of the listed shards, so recovering from it would lose their data.
     #[error("this node has no replica of {0}, so that data would be lost: restore a backup instead")]
     Partial(String),
     /// The data directory could not be opened, for example because the node is still running.
@@ -47,7 +47,8 @@ pub struct SurvivingLog {
     pub committed_index: u64,
 }
 
-/// Returns the extent of each shard's log on this stopped node, without changing its membership.
+/// Returns the last stored and last committed index of each shard's log on this stopped node. The cluster membership is
+/// not changed.
 ///
 /// If several nodes survive, recover the one with the highest indexes.
 ///

@@ -2,10 +2,10 @@
 
 use std::task::Poll;
 
-/// Yields to the tasks that are already runnable, without a timer or a system call.
+/// Lets the tasks that are already runnable run first, without using a timer or a system call.
 ///
-/// Tokio runs a newly woken task before all others. A task that batches work should yield first, or it would find only
-/// one item at a time.
+/// Call this before collecting a batch of work. Tokio runs a newly woken task ahead of all others, so the task would
+/// otherwise find only one item each time.
 pub async fn yield_now() {
     let mut has_waited = false;
     std::future::poll_fn(|context| {

@@ -37,20 +37,20 @@ use crate::version::Versions;
 /// The reason for a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TransferReason {
-    /// The transfer was requested by an operator, by a membership change, or because an application task on the leader
-    /// keeps failing.
+    /// The transfer was explicitly requested. The request may come from an operator, a membership change, or the
+    /// application when one of its tasks keeps failing on the leader.
     Requested,
-    /// The leader is draining.
+    /// The leader's node is draining, which means that it is handing off leadership of all its shards.
     Drain,
     /// The leader's disk is nearly full.
     NoSpace,
     /// The leader's disk is slow.
     SlowDisk,
-    /// The leader's clock is skewed.
+    /// The leader's clock differs too much from the clocks of the other nodes.
     Clock,
-    /// The leader's state differs from that of the majority.
+    /// The leader's state has diverged from the state of the majority of replicas.
     Diverged,
-    /// Other nodes lead fewer shards.
+    /// The leader's node leads more shards than other nodes do, and the transfer evens out the load.
     Rebalance,
 }
 
@@ -103,7 +103,8 @@ pub(crate) struct Replica {
     pub(crate) clock: Arc<ShardClock>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) mark: watch::Sender<AppliedMark>,
-    /// The term of the last leader that was detected as dead.
+    /// The term of the last leader that this replica found dead and tried to replace. It prevents starting a failover
+    /// twice for the same term.
     pub(crate) campaigned_against: AtomicU64,
     /// The first storage error that was reported to openraft.
     pub(crate) failure: FailureSlot,
@@ -112,21 +113,22 @@ pub(crate) struct Replica {
     pub(crate) promised: Promised,
     /// Reads that are waiting for a quorum to confirm this node's leadership.
     pub(crate) rounds: Rounds,
-    /// Reads that are waiting for a read index from a remote leader.
+    /// Reads on a follower that are waiting for the leader to report which log index they must wait for (the read
+    /// index).
     pub(crate) questions: Rounds,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
     /// The shard's Raft log. The reference is weak so that it does not keep the log open.
     pub(crate) log: Weak<dyn LogEngine>,
-    /// A token that stays alive while openraft uses the replica's storage, which it may still do after the replica is
-    /// stopped.
+    /// A weak reference that shows whether openraft is still using the replica's storage. openraft may keep using it
+    /// for a while after the replica is stopped.
     in_use: Weak<()>,
-    /// A lock that prevents adding a member and enabling a new log format version at the same time, because the member
-    /// must support that version.
+    /// A lock held while adding a member or enabling a new log format version. If the two ran concurrently, a node
+    /// could join without supporting the new version.
     pub(crate) one_step: tokio::sync::Mutex<()>,
     /// Whether the Raft instance stopped unexpectedly.
     ended: AtomicBool,
-    /// Whether the shard had a quorum-confirmed leader at the last health check.
+    /// Whether the shard was available at the last health check, meaning that it had a leader that a quorum confirmed.
     pub(crate) is_served: AtomicBool,
     /// Whether client commands are rejected because the disk is nearly full and no other node can lead.
     pub(crate) refuses_clients: AtomicBool,
@@ -216,7 +218,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Keeps [`Leadership`] up to date until `stop` is canceled or the Raft instance stops.
+    /// Publishes changes of the shard's leader and term, and signals membership changes. Runs until `stop` is canceled
+    /// or the Raft instance stops.
     async fn follow(
         self: Arc<Self>,
         members_changed: Arc<tokio::sync::Notify>,
@@ -346,8 +349,8 @@ impl Replica {
         }
     }
 
-    /// Checks that a local or forwarded command can be decoded and does not need a newer log format version than the
-    /// enabled one.
+    /// Checks a command before it is proposed. The command must be decodable and must not require a newer log format
+    /// version than the shard has enabled.
     fn validate(&self, command: &[u8]) -> Result<(), InvalidCommand> {
         // The proposer rejects oversized commands.
         if command.len() > COMMAND_MAX_BYTES {
@@ -379,10 +382,11 @@ impl Replica {
         has(&metrics.borrow_watched().membership_config, self.node)
     }
 
-    /// Returns the address of each member in the effective membership, or an empty map before the first membership
-    /// entry.
+    /// Returns the address of each member of the shard, including changes that are not committed yet. The map is empty
+    /// until the replica has a membership entry.
     ///
-    /// Reads the server metrics that [`Self::follow`] watches, because openraft updates its other metrics later.
+    /// This reads openraft's server metrics, as [`Self::follow`] does, because openraft's other metrics are updated
+    /// later.
     pub(crate) fn members(&self) -> BTreeMap<NodeId, PeerAddress> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -392,7 +396,8 @@ impl Replica {
             .collect()
     }
 
-    /// Returns the voters of the effective membership. There are two sets during joint consensus.
+    /// Returns the shard's voters, including changes that are not committed yet. Normally there is one set. During a
+    /// membership change (joint consensus), both the old and the new set are returned.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -402,7 +407,8 @@ impl Replica {
             .collect()
     }
 
-    /// Returns the other voters, most up-to-date first. The list is empty unless this node is the leader.
+    /// Returns the voters that could take over as leader, ordered from the most to the least up-to-date log. The list
+    /// is empty unless this node is the leader.
     pub(crate) fn successors(&self) -> Vec<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

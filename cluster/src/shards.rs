@@ -69,8 +69,8 @@ pub trait Service: Send + Sync + 'static {
     /// Handles a request from node `from` and returns the response body. Requests run concurrently, so this method may
     /// wait.
     async fn call(&self, from: NodeId, kind: u16, body: Bytes) -> Bytes;
-    /// Handles a one-way message from node `from`. Messages arrive in the order of their connection, so this method
-    /// must not block.
+    /// Handles a one-way message from node `from`. This method must not block, because the messages of a connection are
+    /// delivered one at a time, in order.
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes);
 }
 
@@ -193,9 +193,10 @@ pub(crate) struct Inner {
     broken: watch::Sender<Option<String>>,
     /// Whether the disk is nearly full.
     pub(crate) disk_low: AtomicBool,
-    /// Whether this node is draining, that is, transferring its leaderships and declining new ones.
+    /// Whether this node is draining. A draining node transfers leadership of its shards to other nodes and does not
+    /// accept leadership of any shard.
     leaves: AtomicBool,
-    /// The time at which this node last gave up leadership of each shard because of a slow disk.
+    /// For each shard, when this node last transferred leadership because its disk was slow.
     slow_disk_step_downs: Mutex<BTreeMap<ShardId, Instant>>,
     /// Nodes that are being added and are not yet a member of any shard.
     joining: Mutex<BTreeMap<NodeId, PeerAddress>>,
@@ -213,7 +214,8 @@ struct Opening {
     ended: Arc<Notify>,
     /// Notified when a shard's membership changes.
     members_changed: Arc<Notify>,
-    /// A counter that numbers outgoing append streams and snapshot transfers.
+    /// A counter that assigns a unique number to each outgoing stream of AppendEntries requests and each snapshot
+    /// transfer.
     streams: Arc<AtomicU64>,
     open_lock: tokio::sync::Mutex<()>,
 }
@@ -247,8 +249,8 @@ impl Inner {
 
     /// Opens the local replica of `shard`, unless it is already open.
     ///
-    /// A replica that needs a resync, or whose data this build cannot decode, is marked as closed instead of causing an
-    /// error.
+    /// If the replica must first be rebuilt from the leader, or this build cannot decode its data, it is marked as
+    /// closed and no error is returned.
     async fn open_or_close(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
         let why = match self.open(shard).await {
             Err(StartError::Unreadable(unreadable)) => Closed::Unreadable(unreadable),
@@ -592,16 +594,16 @@ impl Shards {
         Err(ProposeError::NoLeader(shard))
     }
 
-    /// Waits until the local replica has applied every command that was acknowledged before this call, and returns the
-    /// read index.
+    /// Waits until the local replica has applied every command that was acknowledged before this call. Returns the log
+    /// index that it waited for (the read index).
     ///
     /// Subsequent reads of the local state are linearizable. This uses Raft's ReadIndex protocol (Ongaro's thesis,
     /// section 6.4).
     ///
     /// # Errors
     ///
-    /// Returns an error if this node has no open replica of the shard or is stopping. Also fails if, within the
-    /// `deadline` timeout, no leader confirms the read index or the replica does not catch up.
+    /// Returns an error if this node has no open replica of the shard or is stopping. Also fails if the `deadline`
+    /// timeout expires before a leader confirms the read index and the replica catches up.
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
         let replica = self.inner.replica(shard).ok_or(ReadError::NoReplica(shard))?;
@@ -627,9 +629,11 @@ impl Shards {
         Err(ReadError::NoLeader(shard))
     }
 
-    /// Waits until the local replica has applied the entry at `index` and its rows are readable, and returns the applied index.
+    /// Waits until the local replica has applied the log entry at `index`, and returns the replica's applied index. The
+    /// entry's key-value rows are then readable.
     ///
-    /// Returns `None` if no replica is open on this node, or if it closes. Unlike [`Self::read_barrier`], it asks no other node.
+    /// Returns `None` if this node has no open replica of the shard, or if the replica closes. Unlike
+    /// [`Self::read_barrier`], this method does not contact other nodes.
     pub async fn wait_until_applied(&self, shard: ShardId, index: u64) -> Option<u64> {
         let mut mark = self.inner.replica(shard)?.mark.subscribe();
         let applied = mark.wait_for(|mark| mark.index >= index).await.ok()?;
@@ -645,8 +649,8 @@ impl Shards {
         leaderships.get(&shard).map(watch::Sender::subscribe)
     }
 
-    /// Returns the timestamp that a log entry of `shard` would get now, in Unix milliseconds. It is only authoritative
-    /// on the shard's leader.
+    /// Returns the current time on the clock that timestamps the log entries of `shard`, in Unix milliseconds. The
+    /// value is authoritative only on the shard's leader.
     pub fn now_ms(&self, shard: ShardId) -> u64 {
         self.inner
             .replica(shard)
@@ -690,7 +694,8 @@ impl Shards {
         .boxed()
     }
 
-    /// Queues a one-way message for the [`Service`] of node `to` on the fan-out connection. Delivery is not guaranteed.
+    /// Queues a one-way message for the [`Service`] of node `to`. Delivery is not guaranteed. The message does not
+    /// share a connection with Raft traffic.
     ///
     /// # Errors
     ///
@@ -820,7 +825,8 @@ impl Shards {
         self.inner.add_node(node, address, |_| true).await
     }
 
-    /// Adds `node` as a voter of shard 0 only, for clusters in which a [`Placer`] assigns the other shards.
+    /// Adds `node` to the cluster as a voter of the metadata shard (shard 0) only. Use this when a [`Placer`] assigns
+    /// the other shards to nodes.
     ///
     /// # Errors
     ///
@@ -829,7 +835,7 @@ impl Shards {
         self.inner.add_node(node, address, |shard| shard == ShardId(0)).await
     }
 
-    /// Removes `node` from every shard, after transferring its leaderships to other voters.
+    /// Removes `node` from every shard. If the node leads a shard, leadership is first transferred to another voter.
     ///
     /// # Errors
     ///
@@ -853,12 +859,12 @@ impl Shards {
         self.inner.change(shard, ChangeFrame::Transfer(to)).await
     }
 
-    /// Drains this node by transferring the leadership of every shard that it leads to another voter.
+    /// Drains this node by transferring leadership of every shard that it leads to another voter.
     ///
     /// # Errors
     ///
-    /// Returns [`MembershipError::Timeout`] for the last shard that no other voter took over. All shards are attempted
-    /// regardless.
+    /// Returns [`MembershipError::Timeout`] if no other voter took over a shard. The remaining shards are still
+    /// attempted, and the error names the last one that failed.
     pub async fn transfer_all_leaderships(&self) -> Result<(), MembershipError> {
         self.inner.leaves.store(true, Ordering::Relaxed);
         let mut result = Ok(());

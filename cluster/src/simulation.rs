@@ -32,19 +32,20 @@ struct GateState {
 }
 
 impl Gate {
-    /// Pauses all futures that run under this gate.
+    /// Pauses the simulated node. Futures started with `within` are not polled until `open` is called.
     pub fn shut(&self) {
         self.0.lock().shut = true;
     }
 
-    /// Resumes all futures that run under this gate.
+    /// Resumes the simulated node, waking the futures that `shut` paused.
     pub fn open(&self) {
         let mut state = self.0.lock();
         state.shut = false;
         state.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// Runs `future` under this gate, along with every task that openraft spawns from it.
+    /// Runs `future` in a way that lets this gate pause it. Tasks that openraft spawns from the future are paused with
+    /// it.
     pub async fn within<T>(self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         std::future::poll_fn(|context| {

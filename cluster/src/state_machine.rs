@@ -32,14 +32,14 @@ pub struct Batch<'a> {
     pub commands: &'a [Bytes],
 }
 
-/// The first table number whose rows are stored in runs, which makes append-only data much cheaper to write.
+/// Tables with this number or higher are append-only, and use a storage layout that is much cheaper to write.
 ///
-/// A run packs consecutive rows, such as a conversation's messages, into one stored value. Keys in these tables must
-/// end in a big-endian 8-byte sequence number. Their rows cannot be overwritten or individually deleted.
+/// Consecutive rows, such as a conversation's messages, are packed into one stored value called a run. Keys in these
+/// tables must end in a big-endian 8-byte sequence number. Their rows cannot be overwritten or individually deleted.
 pub const RUN_TABLES_FROM: u8 = 128;
 
-/// A write to the row store, the node's on-disk key-value store. It becomes durable before a snapshot covers the log
-/// entry that produced it.
+/// A write to the row store, the node's on-disk key-value store. The write is synced to disk before any snapshot that
+/// includes its log entry is saved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The table number, chosen by the application.
@@ -59,8 +59,8 @@ pub struct Applied {
     pub rows: Vec<Row>,
 }
 
-/// A function that serializes a captured state. It runs on a blocking thread, concurrently with
-/// [`StateMachine::apply`].
+/// A function that serializes a point-in-time copy of the state into a snapshot. It runs on a blocking thread,
+/// concurrently with [`StateMachine::apply`].
 pub type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A function that decodes a command without applying it. Returns the oldest version of the log format that supports
@@ -80,16 +80,16 @@ pub trait StateMachine: Send + 'static {
     /// before applying any of it. The replica stops at this entry, because skipping a command that other builds apply
     /// would make replicas diverge.
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError>;
-    /// Returns the check that the leader runs on every command before proposing it. It must fail for every command that
-    /// [`Self::apply`] fails on. The default accepts all commands.
+    /// Returns the function that the leader uses to check each command before proposing it. The function must reject
+    /// every command that would make [`Self::apply`] fail. The default accepts all commands.
     fn validator(&self) -> Validator {
         Arc::new(|_| Ok(crate::version::FIRST))
     }
     /// Returns a hash of the state that is equal on all replicas at the same log index. It is called after every batch,
     /// so it must be cheap.
     fn digest(&self) -> u64;
-    /// Captures the state quickly, and returns a function that serializes it later in the format of the enabled log
-    /// version.
+    /// Takes a point-in-time copy of the state and returns a function that serializes it later. This method must be
+    /// fast, and the output must use the enabled log format version.
     ///
     /// Equal states must produce identical bytes, because consistency checks compare them.
     fn snapshot(&mut self) -> SnapshotWriter;
@@ -99,7 +99,8 @@ pub trait StateMachine: Send + 'static {
     ///
     /// Returns an error if reading fails or the state cannot be decoded. The state must be unchanged in both cases.
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()>;
-    /// Receives the log index of the current state after startup or a restore. The index is 0 for an empty state.
+    /// Called after startup or after a snapshot is restored, with the index of the last log entry that the state
+    /// includes. The index is 0 for an empty state.
     fn restored_at(&mut self, _index: u64) {}
 }
 

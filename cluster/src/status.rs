@@ -46,7 +46,8 @@ pub struct Leadership {
     pub leader: Option<NodeId>,
     /// The current Raft term.
     pub term: u64,
-    /// Whether this node is the leader and has applied the first entry of its term.
+    /// Whether this node is the leader and has caught up. A new leader has caught up once it has applied the first log
+    /// entry of its own term.
     pub ready: bool,
 }
 
@@ -66,7 +67,8 @@ pub enum Role {
     Stopped,
 }
 
-/// The reason why a replica is closed. Its node serves clients through other nodes in the meantime.
+/// The reason why a replica is closed. While it is closed, its node forwards client requests for the shard to other
+/// nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Closed {
     /// The node ran out of disk space or file descriptors. The replica reopens when they are available again.
@@ -75,7 +77,8 @@ pub enum Closed {
     /// This build cannot read the replica's log or snapshot. The replica reopens under a newer build.
     #[error(transparent)]
     Unreadable(Unreadable),
-    /// The replica diverged. It reopens once it has been resynchronized from the leader.
+    /// The replica's state diverged from the other replicas. It reopens once it has been rebuilt from the leader's
+    /// state.
     #[error("the replica diverged from the others and is being resynchronized from the leader")]
     Resync,
     /// An internal error stopped the replica. It reopens when the node restarts.
@@ -141,7 +144,7 @@ pub struct ShardStatus {
     pub snapshot_index: u64,
     /// The last index purged from the log, or 0 if nothing has been purged.
     pub purged_index: u64,
-    /// The index at which `digest` was taken, at most `applied_index`.
+    /// The log index that `digest` corresponds to. It never exceeds `applied_index`.
     pub digest_index: u64,
     /// The hash of the state at `digest_index`, for comparison with other replicas.
     pub digest: u64,

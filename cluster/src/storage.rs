@@ -113,8 +113,9 @@ pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()>
     is_done.recv().map_err(io::Error::other)?
 }
 
-/// If the `cluster::ack_before_fsync` test bug is enabled (see [`crate::known_bugs`]), calls `flushed` immediately and
-/// returns a no-op callback. Otherwise returns `flushed` unchanged.
+/// Injects the deliberate test bug `cluster::ack_before_fsync` (see [`crate::known_bugs`]), which reports a write as
+/// durable too early. If the bug is enabled, calls `flushed` immediately and returns a no-op callback. Otherwise
+/// returns `flushed` unchanged.
 fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
     if !put_in("cluster::ack_before_fsync") {
         return flushed;
@@ -134,7 +135,8 @@ pub struct LogPosition {
     pub index: u64,
 }
 
-/// The saved vote and the boundary positions of a Raft log.
+/// The persistent state of a Raft log: the saved vote, and the positions of the last purged, committed and appended
+/// entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
     /// The last saved Raft vote, in encoded form.
@@ -152,7 +154,7 @@ pub struct LogState {
 /// Votes and entries are written in call order, and recent entries are read from memory. After a failed write, the
 /// engine is stopped and every fallible method returns that first error.
 pub trait LogEngine: Send + Sync + 'static {
-    /// Returns the saved vote and the log's boundary positions.
+    /// Returns the saved Raft vote and the positions of the last purged, committed and appended entries.
     ///
     /// # Errors
     ///
@@ -267,8 +269,8 @@ pub trait RowStore: Send + Sync + 'static {
             }
         }
     }
-    /// Blocks until all rows that `shard` wrote up to log index `index` are durable and [`Self::durable_index`] is at
-    /// least `index`.
+    /// Blocks until the rows that `shard` wrote up to log index `index` are durable. Afterward, [`Self::durable_index`]
+    /// is at least `index`.
     ///
     /// These rows must already have been passed to `write` or `import`. Log entries that produced no rows need no
     /// `write` call.
@@ -306,17 +308,18 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// Returns [`io::ErrorKind::InvalidData`] if the page is damaged. Also fails if the store has stopped.
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()>;
-    /// Durably deletes all rows of `shard` and its durable index, before the shard is resynchronized or removed from
-    /// this node.
+    /// Deletes all rows of `shard` and resets its durable index, syncing the change to disk. Used before the shard's
+    /// replica is rebuilt or removed from this node.
     ///
     /// # Errors
     ///
     /// Returns an error if a write or sync fails, or if the store has stopped.
     fn clear(&self, shard: ShardId) -> io::Result<()>;
-    /// Deletes expired rows with keys in `from..until` from a table that packs consecutive rows into runs.
+    /// Deletes expired rows with keys in `from..until` from an append-only table.
     ///
-    /// Only whole runs are deleted, so rows at the end of the range may remain. The deletion is not replicated, and a
-    /// resync may bring the rows back.
+    /// Such a table stores consecutive rows in groups called runs. Only whole runs are deleted, so rows at the end of
+    /// the range may remain. The deletion is not replicated, so the rows may reappear if the replica is rebuilt from
+    /// the leader.
     ///
     /// # Errors
     ///
@@ -332,8 +335,8 @@ pub trait RowStore: Send + Sync + 'static {
     fn check(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Reopens a failed store as after a crash, so rows that were not durable may be lost. No replica may be using the
-    /// store.
+    /// Reopens the store after a failure. As in crash recovery, rows that were not yet durable may be lost. All
+    /// replicas must have stopped using the store first.
     ///
     /// # Errors
     ///

@@ -98,10 +98,10 @@ fn shard_dir(data: &Path, shard: ShardId) -> PathBuf {
     data.join("shards").join(shard.to_string())
 }
 
-/// Opens the row store.
+/// Opens the node's on-disk key-value store (the row store).
 ///
-/// A damaged store is quarantined along with the snapshots that depend on it. The rows and states are then rebuilt from
-/// the logs, which fails if any log has been purged.
+/// If the store is damaged, it is moved aside together with the snapshots that depend on it. Its data is then rebuilt
+/// by replaying the Raft logs. Opening fails if a log has already purged entries that the replay needs.
 fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     let mark = data.join(ROWS_LOST);
     let must_be_replaced = |why: String| StartError::Storage(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -151,7 +151,8 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     Ok(Arc::new(ReopenedRows::new(data.join("rows"), rows)))
 }
 
-/// Returns the disk usage in bytes for each of `log`, `snapshots` and `kv`. Unreadable files count as 0.
+/// Returns the data directory's disk usage in bytes, split into Raft logs (`log`), snapshots (`snapshots`) and the
+/// key-value store (`kv`). Unreadable files count as 0.
 pub(crate) fn bytes_by_kind(data: &Path) -> [(&'static str, u64); 3] {
     let shards: Vec<PathBuf> = entries(&data.join("shards")).map(|shard| shard.path()).collect();
     let of_all = |kind: &str| shards.iter().map(|shard| bytes_in(&shard.join(kind))).sum();

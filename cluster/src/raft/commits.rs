@@ -1,9 +1,9 @@
-//! Piggybacks commit notifications on log entries under load.
+//! Reduces Raft traffic under load by sending commit notifications along with new log entries.
 //!
-//! openraft follows each commit with an empty append, which accounts for half of the messages between a busy leader and
-//! its followers. The next entries carry the same commit index. While entries arrive in quick succession, empty appends
-//! are therefore delayed for up to [`COMMIT_NOTIFY_DELAY`], unless a read is waiting for them. Client acknowledgments
-//! never depend on them.
+//! After each commit, openraft sends followers an empty AppendEntries request with the new commit index. These account
+//! for half of a busy leader's messages, although the next entries would carry the same index. This module therefore
+//! delays them for up to [`COMMIT_NOTIFY_DELAY`] while entries arrive quickly, unless a read is waiting for one.
+//! Responses to clients are never delayed.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,12 @@ use crate::transport::NodeId;
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// The number of consecutive appends, each within [`COMMIT_NOTIFY_DELAY`] of the previous one, after which commit
-/// notifications are delayed.
+/// A leader starts delaying commit notifications after this many AppendEntries requests in quick succession. Each must
+/// follow the previous one within [`COMMIT_NOTIFY_DELAY`].
 const FLOWING_FROM: u32 = 8;
 
-/// The highest log index that a read is waiting for on each follower. Clones share the same state.
+/// For each follower, the highest log index that a read on that follower needs. The leader does not delay notifying the
+/// follower that this index is committed. Clones share the same state.
 #[derive(Clone, Default)]
 pub(crate) struct Awaited(watch::Sender<BTreeMap<NodeId, u64>>);
 
@@ -45,10 +46,11 @@ struct CommitCoalescer<S> {
     consecutive: u32,
 }
 
-/// Filters the append stream to one follower, dropping empty appends that a later append supersedes.
+/// Wraps the stream of AppendEntries requests to one follower, dropping an empty request if a later request replaces
+/// it.
 ///
-/// This is safe because openraft treats one response as the response to all appends that end at or before the same
-/// entry.
+/// The dropped request needs no response of its own. openraft applies each response to all requests that end at or
+/// before the same log entry.
 pub(super) fn coalesced<S: Stream<Item = Append> + Unpin>(
     appends: S,
     follower: NodeId,

@@ -18,8 +18,8 @@ pub(crate) struct DigestAt {
     pub(crate) digest: u64,
 }
 
-/// One replica's recent per-entry digests and its full-state hash at the last checkpoint. Clones share the same
-/// history.
+/// The checksums used to compare a replica's state with other replicas. Holds a digest for each recently applied log
+/// entry, and a hash of the entire state at the last checkpoint. Clones share the same history.
 #[derive(Clone, Default)]
 pub(crate) struct Digests(Arc<Mutex<DigestHistory>>);
 
@@ -44,7 +44,8 @@ impl Digests {
         recent.push_back(at);
     }
 
-    /// Records the full-state hash of a checkpoint, unless a newer checkpoint is already recorded.
+    /// Records the hash of the replica's entire state at a checkpoint entry in the log. Ignored if a newer checkpoint
+    /// is already recorded.
     pub(crate) fn record_full(&self, at: DigestAt) {
         let whole = &mut self.0.lock().whole;
         if whole.is_none_or(|known| known.index < at.index) {
@@ -65,8 +66,8 @@ impl Digests {
     }
 }
 
-/// Computes the XXH3 hash of a captured state's snapshot bytes. This costs as much as writing a snapshot, minus the
-/// disk I/O.
+/// Computes the XXH3 hash of a replica's entire state by serializing it as a snapshot. This takes as much CPU time as
+/// writing a snapshot, but performs no disk I/O.
 pub(crate) fn hash_of(state: SnapshotWriter) -> io::Result<u64> {
     struct Hashed(Xxh3);
     impl Write for Hashed {

@@ -1,7 +1,8 @@
-//! The payload of a log entry: a batch of commands with one timestamp and one log version.
+//! The payload of a Raft log entry: a batch of commands with one timestamp and one log format version.
 //!
-//! An entry without commands is a checkpoint, at which the replicas' full states are compared (see
-//! `shards/maintenance/consistency_check.rs`). The entry that enables a new log version is also a checkpoint.
+//! An entry without commands is a checkpoint. Replicas hash their entire state when they apply it, and the hashes are
+//! compared (see `shards/maintenance/consistency_check.rs`). The entry that enables a new log format version is also a
+//! checkpoint.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! Records the error that stopped a replica, because openraft discards the kind of a storage error.
+//! Records the error that stopped a replica. openraft's own error omits the I/O error kind, which is needed to tell a
+//! full disk from other failures.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub(crate) enum FailureCause {
     Full,
     /// This build cannot decode a log entry or a snapshot. The replica resumes once the node runs a build that can.
     Unreadable(Unreadable),
-    /// An internal error, such as a panic in the state machine. The storage is intact.
+    /// An internal error, such as a panic in the state machine. The replica's data on disk is undamaged.
     Fault,
     /// Any other storage error, with its message.
     Broken(String),

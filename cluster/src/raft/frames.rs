@@ -30,7 +30,8 @@ pub(crate) mod kind {
     pub(crate) const HEARTBEAT: u16 = 5;
     /// One message of a chunked snapshot transfer.
     pub(crate) const SNAPSHOT: u16 = 6;
-    /// A request for the leader's read index.
+    /// A Raft ReadIndex request. The leader returns the log index that the sender must apply before serving a
+    /// linearizable read.
     pub(crate) const READ_INDEX: u16 = 101;
     /// A request to join a cluster and open replicas.
     pub(crate) const OPEN: u16 = 102;
@@ -38,7 +39,7 @@ pub(crate) mod kind {
     pub(crate) const CHANGE: u16 = 103;
     /// A request for the peer's wall-clock time in Unix milliseconds.
     pub(crate) const TIME: u16 = 104;
-    /// A query whether the peer has enough free disk space.
+    /// A request that asks whether the peer has enough free disk space.
     pub(crate) const DISK_SPACE: u16 = 105;
     /// A request for the peer's log flush latency and its eligibility to lead the shard.
     pub(crate) const FLUSHES: u16 = 106;
@@ -50,26 +51,29 @@ pub(crate) mod kind {
     pub(crate) const DIGESTS: u16 = 109;
     /// A notification that the peer's replica has diverged from the majority and must be rebuilt.
     pub(crate) const RESYNC: u16 = 110;
-    /// A request for the leader to send its state. The leader responds when the transfer is complete.
+    /// A request for a copy of the leader's state, sent by a replica that must be rebuilt. The leader responds when the
+    /// transfer is complete.
     pub(crate) const RESYNC_REQUEST: u16 = 111;
     /// One message of the state transfer that rebuilds a replica.
     pub(crate) const RESYNC_DATA: u16 = 112;
-    /// A notification that the sender's address differs from the one in the membership.
+    /// A notification that the sender's network address no longer matches the one recorded in the Raft membership.
     pub(crate) const ADDRESS_CHANGED: u16 = 113;
     /// A request for the ID of the cluster that the peer belongs to.
     pub(crate) const CLUSTER: u16 = 114;
-    /// A request for the shards that the peer hosts and the members of those that it leads.
+    /// A request for the list of shards that the peer hosts. The response also lists the members of each shard that the
+    /// peer leads.
     pub(crate) const HOSTED_SHARDS: u16 = 115;
     /// A request for the peer to create or delete its replica of a shard.
     pub(crate) const PLACEMENT: u16 = 116;
     /// A bundle of commands forwarded to the leader, which sends one response for all of them.
     pub(crate) const PROPOSE_MANY: u16 = 117;
-    /// A request for the leader's read index that includes the follower's current term, so that the follower counts
-    /// toward the quorum.
+    /// A Raft ReadIndex request that includes the follower's current term. The term lets the leader count this follower
+    /// toward the quorum that confirms its leadership.
     pub(crate) const READ_INDEX_CONFIRMED: u16 = 118;
-    /// A query whether the peer also considers the given leader unresponsive.
+    /// A request that asks whether the peer has also stopped hearing from the given leader.
     pub(crate) const SILENT: u16 = 119;
-    /// The first frame kind that is available to the application.
+    /// The lowest frame kind number that the application may use for its own messages. Lower numbers are reserved for
+    /// this crate.
     pub(crate) const USER: u16 = 1000;
 }
 
@@ -97,7 +101,8 @@ pub(crate) fn unpack<T: DeserializeOwned>(body: &[u8]) -> Option<(ShardId, T)> {
 /// The priority class of a command in the leader's proposal queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Lane {
-    /// Client commands. Their share of the queue is bounded and is divided fairly among groups, such as tenants.
+    /// Commands from clients. They cannot fill the entire queue, and client groups (such as tenants) are served in
+    /// round-robin order.
     Client,
     /// Routing decisions and timers. They have reserved queue capacity and are proposed before client commands.
     Decision,
@@ -257,10 +262,10 @@ pub(crate) struct DigestsResponse {
 pub(crate) struct FlushesResponse {
     /// The typical flush latency of the shard's log in milliseconds, or `None` if there are too few samples.
     pub(crate) took_ms: Option<u64>,
-    /// Whether the node has enough disk space and is not draining.
+    /// Whether the node can take over as leader: it has enough free disk space and is not draining.
     pub(crate) has_disk_space: bool,
-    /// The time in milliseconds since the node last gave up leadership of the shard because of a slow disk, or `None`
-    /// if it never has.
+    /// Milliseconds since the node last transferred leadership of the shard because its disk was slow, or `None` if it
+    /// never has.
     pub(crate) stepped_down_ms_ago: Option<u64>,
 }
 

@@ -1,8 +1,8 @@
 //! Handles incoming Raft requests for one shard.
 //!
-//! Each connection has one ordered queue (lane) that feeds appends into openraft's pipelined `stream_append`. A log
-//! conflict or a higher vote ends the stream. The leader then starts a stream with a higher number, which gets a new
-//! lane. Appends left over from the old stream are dropped, which fails those calls on the leader.
+//! Each connection has an ordered queue (a lane) that feeds AppendEntries requests into openraft's pipelined
+//! `stream_append`. A log conflict or a higher vote ends the stream. The leader then starts a stream with a higher
+//! number, which gets a new queue. Requests left over from the old stream are dropped, and the leader sees them fail.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -52,7 +52,8 @@ impl Inbound {
         }
     }
 
-    /// Dispatches a frame without blocking. If the frame is dropped, the sender's call fails.
+    /// Dispatches an incoming Raft request to its handler without blocking. If the request is discarded, for example
+    /// because a queue is full, the sender's call fails.
     pub(crate) fn take(&self, from: Caller, frame: u16, body: Bytes, reply: Reply) {
         match frame {
             kind::APPEND => self.append(from, &body, reply),
@@ -71,7 +72,7 @@ impl Inbound {
         }
     }
 
-    /// Closes the append queue of a connection that has disconnected.
+    /// Closes the queue of AppendEntries requests from `from` after its connection is lost.
     pub(crate) fn disconnected(&self, from: Caller) {
         self.lanes.lock().remove(&from);
     }
@@ -96,7 +97,8 @@ impl Inbound {
         let _ = lane.appends.try_send((request, reply));
     }
 
-    /// Returns whether a leader's heartbeat was accepted since the last call. Each one restarts the election timeout.
+    /// Returns whether this replica has accepted a heartbeat from a leader since the previous call, and clears the
+    /// flag. An accepted heartbeat restarts the election timeout.
     pub(crate) fn take_heartbeat_accepted(&self) -> bool {
         self.heartbeat_accepted.swap(false, Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! openraft's log storage on top of a [`LogEngine`].
+//! Implements openraft's log storage traits on top of a [`LogEngine`].
 
 use std::fmt::Debug;
 use std::io;
@@ -33,8 +33,8 @@ pub(crate) struct Promised(Arc<AtomicU64>);
 impl Promised {
     /// Returns the highest term in which this replica has voted or accepted a leader.
     ///
-    /// The value is never stale, because it is raised before the vote is saved and no peer gets a response until the
-    /// vote is durable.
+    /// The value is updated before a vote is saved, and peers get a response only after it is saved. It is therefore
+    /// never lower than a term that this replica has reported to a peer.
     pub(crate) fn term(&self) -> u64 {
         self.0.load(Ordering::SeqCst)
     }
@@ -148,9 +148,11 @@ fn unreadable(what: String) -> io::Error {
     )
 }
 
-/// Returns a flush callback that records and logs errors, for operations that openraft does not wait for.
+/// Returns a flush callback for log operations that openraft does not wait for. The callback records and logs any
+/// error.
 ///
-/// The error still reaches openraft, because the log engine fails every operation after its first failure.
+/// openraft still learns of the error from its next operation, because the log engine fails every operation after its
+/// first failure.
 fn unawaited(what: &'static str, failure: FailureSlot) -> OnFlushed {
     Box::new(move |result| {
         if let Err(error) = failure.note(result) {

@@ -89,8 +89,8 @@ pub(crate) struct Stores {
     /// The versions of the log format that this build supports.
     pub(crate) reads: Versions,
     pub(crate) digests: Digests,
-    /// A token held by everything that may still write to the replica's storage. The storage is released when the last
-    /// clone is dropped.
+    /// A reference-counted token that shows that the replica's storage is in use. Every task that may still write holds
+    /// a clone, and the storage is released when the last one is dropped.
     pub(crate) in_use: Arc<()>,
 }
 
@@ -272,7 +272,8 @@ pub(crate) fn index_of(meta: &SnapshotMeta) -> u64 {
     meta.last_log_id.map_or(0, |id| id.index)
 }
 
-/// Returns a snapshot writer that copies the received bytes in `spool` unchanged.
+/// Returns a snapshot writer that outputs the content of `spool`, the temporary storage for a snapshot received from a
+/// peer.
 pub(crate) fn copy_of(mut spool: Box<dyn Spool>) -> SnapshotWriter {
     Box::new(move |out| io::copy(&mut *spool.read()?, out).map(drop))
 }
@@ -300,7 +301,8 @@ pub(crate) fn read_head(content: &mut dyn Read, reads: Versions) -> io::Result<H
     codec::decode(&bytes, HEAD_MAX_BYTES).map_err(|error| malformed(error.to_string()))
 }
 
-/// A snapshot reader that records whether the storage failed, as opposed to the decoder that reads from it.
+/// A reader of snapshot data that remembers whether a read failed. This distinguishes storage errors from decoding
+/// errors.
 struct Source<'a> {
     content: &'a mut dyn Read,
     failed: bool,
@@ -331,7 +333,7 @@ impl Write for Counted<'_> {
     }
 }
 
-/// A single-use builder that writes a captured state as the newest snapshot.
+/// A copy of a replica's state that is waiting to be written as the newest snapshot. It can be written only once.
 pub(crate) struct Builder {
     stores: Stores,
     meta: SnapshotMeta,

@@ -38,8 +38,8 @@ pub(crate) struct Links {
     pub(crate) rows: Arc<dyn RowStore>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
-    /// A counter that numbers append streams, so that a follower can distinguish a new stream from the remainder of a
-    /// failed one.
+    /// A counter that gives each stream of AppendEntries requests a higher number. Followers use the number to discard
+    /// late requests from a stream that failed.
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) awaited: Awaited,
 }

@@ -1,4 +1,4 @@
-//! Creating and joining a cluster, and the requesting side of membership changes.
+//! Creates and joins clusters, and sends membership change requests to shard leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 
 /// The time allowed for all nodes to respond and for every shard to elect a leader when a cluster is created.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time that a shard may be unavailable before a membership change gives up on it.
+/// How long a shard may be unavailable before a pending membership change fails with `NoLeader`.
 const UNSERVED_MAX: Duration = Duration::from_secs(10);
-/// The delay between retries.
+/// The delay before retrying a failed request while creating a cluster or changing its membership.
 const RETRY: Duration = Duration::from_millis(100);
 /// The timeout for one request to open replicas on another node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -236,7 +236,8 @@ impl Inner {
         Err(InitError::NoLeader(shard))
     }
 
-    /// Distributes the shards' leaderships round-robin across the nodes, on a best-effort basis.
+    /// Assigns the leaders of a new cluster's shards to its nodes in round-robin order. A failed transfer is only
+    /// logged.
     async fn balance_leaders(&self, known: &Membership) {
         let nodes: Vec<NodeId> = known.nodes.keys().copied().collect();
         for &shard in &known.shards {

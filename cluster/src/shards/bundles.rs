@@ -1,8 +1,9 @@
-//! Bundles concurrent commands for the same leader into one RPC, because an RPC costs as much as a command.
+//! Forwards concurrent commands to a leader in a single RPC (a bundle), because the overhead of an RPC is as high as
+//! the cost of a command.
 //!
-//! Bundling uses no timer. A bundle is sent once the tasks that were runnable when its first command arrived have been
-//! polled. A bundle gets a single response, so if that is delayed by one command, the outcome of all of them is
-//! unknown.
+//! There is no batching timer. After the first command arrives, the tasks that are already runnable get to add theirs,
+//! and the bundle is then sent. The leader sends one response per bundle. If one slow command makes that response time
+//! out, the outcome of every command in the bundle is unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,8 +21,8 @@ use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// The key by which forwarded commands are bundled: leader, shard, client group (typically a tenant) and priority
-/// class. Separate bundles keep one group or class from delaying another.
+/// The key that decides which forwarded commands can share an RPC: leader, shard, client group (typically a tenant) and
+/// priority. Commands with different keys are sent separately so that they cannot delay each other.
 type Way = (NodeId, ShardId, u64, Lane);
 
 /// Bundles of forwarded commands that have not been sent yet.
@@ -36,8 +37,8 @@ struct Bundle {
 }
 
 impl Bundles {
-    /// Adds a command to a pending bundle. Returns `true` if it is the first for its key, in which case the caller must
-    /// schedule the send.
+    /// Adds a command to the next bundle for the leader. Returns `true` if no other command with the key `way` was
+    /// waiting, in which case the caller must schedule sending the bundle.
     fn add(&self, way: Way, frame: ProposeFrame, caller: (Instant, oneshot::Sender<ProposeResponse>)) -> bool {
         let mut ways = self.0.lock();
         let bundles = ways.entry(way).or_default();

@@ -1,10 +1,10 @@
 //! Fast failover that skips the election timeout when the leader's process has died.
 //!
 //! When the connection to a leader closes, this node reconnects immediately. If the connection is refused or reaches a
-//! new incarnation of the process, the old leader is gone, because a restarted leader does not resume its term. This
-//! node then drops the leader's lease and starts an election with a pre-vote. Elections are staggered by rank in node
-//! ID order, so the first survivor usually wins without a split vote. On a busy machine an election can outlast the
-//! stagger, so a node that has just voted waits for the result.
+//! restarted process, the old leader is gone, because a restarted leader does not resume its term. This node then drops
+//! the leader's lease and starts an election with a pre-vote. The surviving nodes start their elections one after
+//! another in node ID order, so the first usually wins without a split vote. On a busy machine an election can still be
+//! running when the next node's turn comes, so a node that has just voted waits for the result.
 //!
 //! A node drops only its own copy of the lease. Followers that still hear from the leader deny their votes, so one bad
 //! connection cannot depose a leader. Power failures and partitions do not cause refused connections.
@@ -28,13 +28,13 @@ use super::Inner;
 use crate::shard::Replica;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose};
 
-/// The delay between the election attempts of successive surviving nodes, which take turns in node ID order. It is
-/// slightly longer than two vote round trips and a log flush.
+/// After a leader dies, the surviving nodes start elections in node ID order, this far apart. The delay slightly
+/// exceeds the duration of an election: two round trips and a log flush.
 const RANK_DELAY: Duration = Duration::from_millis(25);
 /// The additional election delay for a node whose disk is nearly full, which lets other nodes win.
 const LOW_DELAY: Duration = Duration::from_secs(1);
-/// The number of times that a follower starts or waits for an election before it falls back to the normal election
-/// timeout.
+/// Maximum number of election attempts after a leader is found dead. Waiting for another node's election counts as an
+/// attempt. After that, the follower falls back to the normal election timeout.
 const ATTEMPTS: u32 = 8;
 
 /// The last known incarnation of each peer, a number that changes whenever the peer's process restarts.
@@ -109,7 +109,8 @@ pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeI
     }
 }
 
-/// Drops a dead leader's lease and starts elections until a new leader is elected or the attempts run out.
+/// Starts elections to replace the leader `dead`, without waiting for its lease to expire. Stops when a new leader is
+/// elected or the attempt limit is reached.
 async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     let (vote, rank) = {
         let metrics = replica.raft.metrics();

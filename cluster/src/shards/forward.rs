@@ -15,10 +15,10 @@ use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResp
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, Purpose};
 
-/// The time that a former leader is given to respond to outstanding requests after a new leader is known.
+/// How long to keep waiting for a former leader's responses to forwarded requests after a new leader is known.
 const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
 
-/// Maps the error of a failed forwarding call to the outcome of the command that it carried.
+/// Returns the outcome to report for a command when the RPC that forwarded it to the leader failed with `error`.
 pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
     match error {
         CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeResponse::NotLeader(None),
@@ -31,9 +31,10 @@ pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
 }
 
 impl Inner {
-    /// Chooses the node to send a shard's request to.
+    /// Chooses the node that should receive a request for `shard`.
     ///
-    /// This is the known leader or `hint`. A node that is not a member of the shard also tries the other nodes in turn.
+    /// This is normally the known leader, or else `hint`. If this node is not a member of the shard and has no hint, it
+    /// also tries a different node on each `attempt`.
     pub(super) fn ask(&self, shard: ShardId, hint: Option<NodeId>, attempt: usize) -> Option<NodeId> {
         match self.replica(shard).filter(|replica| replica.is_member()) {
             Some(replica) => replica.leader().or(hint),
@@ -98,7 +99,8 @@ impl Inner {
         self.propose_in_bundle(to, shard, frame, deadline).await
     }
 
-    /// Calls `to`, the presumed leader of `shard`, and gives up with an unknown outcome if another node becomes leader.
+    /// Sends a request to `to`, the presumed leader of `shard`. If another node becomes leader first, the call ends
+    /// early with an unknown outcome.
     ///
     /// A paused process keeps its connections open, so callers would otherwise wait for their full timeout.
     pub(super) async fn call_leader(

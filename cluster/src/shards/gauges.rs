@@ -20,7 +20,8 @@ use crate::status::{Closed, Role};
 const SKEW_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval between clock comparisons while too few peers respond.
 const SKEW_UNKNOWN_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of consecutive checks with excessive clock skew after which a node transfers its leaderships.
+/// A node transfers leadership of its shards after this many consecutive checks find its clock too far from the
+/// cluster's.
 const SKEW_STRIKES: u32 = 3;
 
 pub(super) fn report(inner: &Inner) {
@@ -65,8 +66,8 @@ pub(super) fn report(inner: &Inner) {
 
 /// Periodically compares this node's clock with the cluster's median, until `stop` is canceled.
 ///
-/// If the skew exceeds the limit, the node corrects its time by that amount. If the skew persists, it also transfers
-/// its leaderships.
+/// If the skew exceeds the limit, the node corrects its time by that amount. If the skew persists, the node also
+/// transfers leadership of its shards.
 pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
     let mut strikes = 0;
     loop {
@@ -101,8 +102,10 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// Adjusts the clocks of the local replicas. If this node's wall clock agrees with the cluster's (`is_agreed`),
-    /// followers jump to it. In all other cases, a clock converges on it gradually.
+    /// Moves the clock of each local replica toward this node's wall clock.
+    ///
+    /// `is_agreed` means that the wall clock was just checked against the other nodes. In that case, followers adopt it
+    /// immediately. Otherwise, and always on leaders, the clock is adjusted gradually.
     fn sync_clocks(&self, is_agreed: bool) {
         for replica in self.replicas() {
             if is_agreed && replica.leader() != Some(self.node) {

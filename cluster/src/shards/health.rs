@@ -1,7 +1,7 @@
-//! Whether each shard is available. The status API, the metrics and the log all take it from here.
+//! Determines whether each shard is available. The status API, metrics and log messages all report this result.
 //!
-//! A known leader may be dead or cut off from the quorum without its followers being notified. Each replica therefore performs a periodic
-//! read, as a client would.
+//! Knowing a leader is not enough, because it may be dead or cut off from the quorum without its followers noticing.
+//! Each replica therefore performs a periodic read, as a client would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;

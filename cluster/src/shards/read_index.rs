@@ -38,7 +38,8 @@ fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
 }
 
 impl Inner {
-    /// Obtains the read index from `leader` for a read that starts now, batched with concurrent reads.
+    /// Asks `leader` which log index must be applied before a read that starts now is linearizable. Concurrent reads
+    /// share one request.
     pub(super) async fn read_once(
         self: &Arc<Self>,
         leader: NodeId,
@@ -67,8 +68,8 @@ impl Inner {
         }
     }
 
-    /// Requests one read index from the current leader, or from `hint` if none is known, for all reads that started
-    /// before this call.
+    /// Asks the shard's leader for the log index that a linearizable read must wait for. The result is valid for every
+    /// read that started before this call. If no leader is known, `hint` is asked.
     async fn request_read_index(&self, replica: &Replica, hint: NodeId) -> ReadResponse {
         let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
         let question = pack(shard, &replica.promised.term());
@@ -85,7 +86,8 @@ impl Inner {
             .map_or(ReadResponse::NotLeader(None), |(_, answer)| answer)
     }
 
-    /// Handles a follower's read index request. `promised` is the follower's current term, if it sent one.
+    /// Handles a follower's Raft ReadIndex request, returning the log index that it must apply before serving a read.
+    /// `promised` is the follower's current term, if it sent one.
     pub(super) async fn read_index_for(
         self: &Arc<Self>,
         follower: NodeId,
@@ -106,10 +108,11 @@ impl Inner {
         answer
     }
 
-    /// Confirms this node's leadership with a quorum and returns one read index for all reads that started before this
-    /// call.
+    /// Confirms with a quorum that this node is still the leader, and returns the log index that reads must wait for.
+    /// The result is valid for every read that started before this call.
     ///
-    /// `vouched` is a follower and the term that it reported after those reads started.
+    /// `vouched` holds the requesting follower and its current term, if known. That follower counts toward the quorum
+    /// without being asked again.
     async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadResponse {
         let now = *replica.leadership.borrow();
         if now.leader != Some(self.node) {
@@ -128,8 +131,8 @@ impl Inner {
         ReadResponse::NotLeader(replica.leader().filter(|&leader| leader != self.node))
     }
 
-    /// Returns whether a quorum of voters confirms that they have not voted in a term higher than `term`. Only
-    /// confirmations given after the waiting reads started count.
+    /// Returns whether this node is still the leader for `term`. That requires a quorum of voters to confirm that they
+    /// have not voted in a higher term. A confirmation counts only if it was given after the waiting reads started.
     async fn is_followed(&self, replica: &Replica, term: u64, vouched: Option<(NodeId, u64)>) -> bool {
         let follows = move |promised: u64| promised <= term;
         let mut follow = BTreeSet::from([self.node]);
@@ -140,10 +143,10 @@ impl Inner {
                 .await
     }
 
-    /// Returns whether a quorum of voters agrees to a query. `agree` holds the voters that have already agreed, and
-    /// only the others are asked.
+    /// Sends a yes-or-no query to the shard's voters and returns whether a quorum answers yes. `is_yes` interprets each
+    /// response.
     ///
-    /// `is_yes` decides whether a response counts as agreement. No query is sent if `agree` is already a quorum.
+    /// The voters in `agree` count as yes and are not asked. No query is sent if they already form a quorum.
     pub(super) async fn quorum_confirms<T: DeserializeOwned>(
         &self,
         replica: &Replica,

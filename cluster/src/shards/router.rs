@@ -19,7 +19,8 @@ use crate::raft::frames::{
 use crate::state_machine::ShardId;
 use crate::transport::{Caller, Handler, NodeId, PeerAddress, Purpose, Reply};
 
-/// The dispatcher of incoming frames. It drops frames that arrive before it is bound to the node.
+/// Dispatches incoming frames from other nodes to their handlers. Frames that arrive during startup, before `bind` is
+/// called, are dropped.
 #[derive(Default)]
 pub(super) struct Router(OnceLock<Weak<Inner>>);
 
@@ -197,9 +198,10 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
 }
 
 impl Inner {
-    /// Returns the members of all local replicas, with their addresses.
+    /// Returns the nodes that this node should be connected to, with their addresses. These are the members of every
+    /// shard that it hosts.
     ///
-    /// While any replica is closed or has no membership yet, the nodes in the stored identity are included too.
+    /// While any replica is closed or has no membership yet, the nodes listed in the identity file are included too.
     fn desired_peers(&self) -> BTreeMap<NodeId, PeerAddress> {
         let known = self.identity.get();
         let mut all = BTreeMap::new();

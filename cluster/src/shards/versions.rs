@@ -1,8 +1,9 @@
-//! Tracks the log versions that each node supports, and enables newer ones.
+//! Tracks the log format versions that each node supports, and upgrades the cluster to newer ones.
 //!
-//! Every node polls its peers periodically. A shard's leader enables a version by writing its first entry, once all
-//! members confirm that they support it. This happens on an operator's request, or automatically after all nodes have
-//! supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster starts at [`FIRST`].
+//! Every node polls its peers periodically. Once all members confirm that they support a version, a shard's leader can
+//! enable it by writing a log entry in that version. An operator can request this. It also happens automatically after
+//! all nodes have supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster starts at
+//! [`FIRST`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ use crate::version::{FIRST, Versions};
 /// The timeout for a node to report the versions of the log format that it supports.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The polling interval while a node is not responding. It is short because the node may be starting.
+/// The interval between polls for supported log format versions while a node is not responding. It is short because the
+/// node may be starting.
 const UNREACHABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for enabling a log format version in one shard, including the wait for unresponsive nodes.
@@ -35,7 +37,8 @@ pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct KnownVersions {
     /// The versions of the log format that this build supports.
     pub(super) reads: Versions,
-    /// See [`crate::config::Config::auto_upgrade_after`].
+    /// How long all nodes must support a newer log format version before it is enabled automatically. See
+    /// [`crate::config::Config::auto_upgrade_after`].
     auto_upgrade_after: Option<Duration>,
     /// The log format versions that each node last reported, and when that report last changed. Unresponsive nodes are
     /// omitted.
@@ -61,19 +64,22 @@ impl KnownVersions {
         }
     }
 
-    /// Returns the supported versions of each node that responded to the latest poll.
+    /// Returns the log format versions that each node supports. Nodes that did not respond to the latest poll are
+    /// omitted.
     pub(super) fn reported_versions(&self) -> BTreeMap<NodeId, Versions> {
         let told = self.told.lock();
         told.iter().map(|(node, (versions, _))| (*node, *versions)).collect()
     }
 }
 
-/// Returns the lowest upper bound of the given version ranges, or `None` if there are no ranges.
+/// Returns the newest log format version that is not too new for any of the given ranges, or `None` if there are no
+/// ranges.
 fn common(all: impl IntoIterator<Item = Versions>) -> Option<u16> {
     all.into_iter().map(|versions| versions.newest).min()
 }
 
-/// Periodically polls the nodes' supported versions and performs an automatic upgrade when it is due.
+/// Periodically asks every node which log format versions it supports, and enables a newer version when the automatic
+/// upgrade is due.
 pub(super) async fn watch(inner: Arc<Inner>) {
     loop {
         inner.poll_versions().await;
@@ -97,7 +103,7 @@ pub(super) async fn watch(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// See [`super::Shards::version`].
+    /// Returns the log format version that is enabled in `shard`. See [`super::Shards::version`].
     pub(super) fn version(&self, shard: ShardId) -> u16 {
         if let Some(replica) = self.replica(shard) {
             return replica.version();
@@ -131,9 +137,9 @@ impl Inner {
         self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), RPC_TIMEOUT).await
     }
 
-    /// Returns the newest version that can be enabled and the time until that happens automatically.
+    /// Returns the newest log format version that the cluster can upgrade to, and the time until the automatic upgrade.
     ///
-    /// Returns `None` unless all nodes have responded and support a newer version.
+    /// Returns `None` unless all nodes have responded and support a newer version than the enabled one.
     pub(super) fn upgrade(&self) -> Option<Upgrade> {
         if !self.all_reported() {
             return None;
@@ -152,7 +158,8 @@ impl Inner {
         })
     }
 
-    /// Asks each shard's leader to enable version `to`. Shards at a newer version are unchanged.
+    /// Asks each shard's leader to enable log format version `to`. Shards that already use a newer version are
+    /// unchanged.
     pub(super) async fn enable_version(&self, to: u16) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
@@ -162,7 +169,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Checks on the shard's leader that every member supports version `to`.
+    /// Checks that every member of the shard supports log format version `to`. Runs on the shard's leader.
     ///
     /// Members are queried again, because a node may have restarted with a different build since the last poll.
     pub(super) async fn may_enable(&self, replica: &Replica, to: u16) -> Result<(), ChangeResponse> {

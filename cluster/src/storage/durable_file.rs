@@ -13,7 +13,7 @@ use super::lacks_descriptors;
 /// How long to retry opening a file while no file descriptors are available.
 const DESCRIPTOR_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Opens a file or directory for reading, with [`retry_on_fd_exhaustion`].
+/// Opens a file or directory for reading. If too many files are open, retries with [`retry_on_fd_exhaustion`].
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     retry_on_fd_exhaustion(|| File::open(path))
 }
@@ -52,10 +52,11 @@ pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
     sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
-/// Evicts a file from the page cache, which may hold pages that failed to write but are marked as clean.
+/// Evicts a file from the page cache so that later reads return what is really on disk. After a failed write, the cache
+/// may hold unwritten pages that are marked as clean.
 ///
-/// The sync is not a retry of a failed one, and its success proves nothing. It only waits for writeback to finish,
-/// because pages under writeback cannot be evicted.
+/// The file is synced first only because pages under writeback cannot be evicted. A successful sync here does not mean
+/// that an earlier failed write reached the disk.
 pub(super) fn forget_cached(file: &Path) -> io::Result<()> {
     let file = open(file)?;
     file.sync_data()?;

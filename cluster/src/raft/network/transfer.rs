@@ -32,9 +32,10 @@ use crate::raft::{Raft, Snapshot, SnapshotMeta, TypeConfig, Vote};
 use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose};
 
-/// The timeout for one chunk, including the time that the receiver needs to write it.
+/// The timeout for sending one chunk of a snapshot, including the time that the receiver needs to write it.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout for the final step, in which the receiver restores its state and syncs its rows.
+/// The timeout for the final step of a snapshot transfer, in which the receiver restores its state and syncs its
+/// key-value rows.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A message from the sender of a snapshot. `number` identifies the transfer.
@@ -62,8 +63,8 @@ enum TransferFrame {
 /// The receiver's response to a snapshot transfer message.
 #[derive(Serialize, Deserialize)]
 enum TransferResponse {
-    /// The message was accepted. In response to `Begin`, contains the log index up to which the receiver's key-value
-    /// rows are already on disk.
+    /// The message was accepted. In response to `Begin`, holds a log index. The receiver already has the key-value rows
+    /// up to that index on disk.
     Continue(u64),
     /// The response to `Finish`. The snapshot was installed, or was rejected because the receiver has a higher vote.
     Installed(SnapshotResponse<TypeConfig>),

@@ -25,12 +25,13 @@ use crate::transport::{CallError, NodeId, PeerAddress};
 
 /// The initial interval between address checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum interval between address checks, reached by backoff while an address remains unresolved.
+/// The maximum interval between checks for changed node addresses. The interval backs off to this value while a change
+/// cannot be completed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The timeout for an address announcement, during which the peer connects back to verify the address.
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// This node's advertised address, and new node addresses that are not yet in every shard's membership.
+/// This node's advertised address, plus the address changes of nodes that some shards have not recorded yet.
 pub(crate) struct Addresses {
     own: PeerAddress,
     /// The new addresses of nodes that have moved, each verified by a connection.
@@ -55,8 +56,8 @@ impl Addresses {
     }
 }
 
-/// Periodically announces this node's address if it has changed, probes the configured `peer_addresses`, and writes
-/// changes to the shards' memberships.
+/// Runs the background task that handles node address changes. It announces this node's address if it has changed,
+/// probes the configured `peer_addresses`, and records new addresses in each shard's membership.
 pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId, PeerAddress>) {
     let mut told_of = None;
     let mut pause = CHECK_INTERVAL;
@@ -105,7 +106,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
 }
 
 impl Inner {
-    /// Returns the address that a shard's membership lists for this node, if it differs from the advertised address.
+    /// Returns this node's outdated address if a shard's membership still lists one, or `None` if all match the
+    /// advertised address.
     fn known_as(&self) -> Option<PeerAddress> {
         let is_other = |known: &PeerAddress| *known != self.addresses.own;
         let mut replicas = self.replicas().into_iter();
@@ -153,8 +155,8 @@ impl Inner {
         }
     }
 
-    /// Verifies that `node` is reachable at `address`, unless that is already its known address, and uses the address
-    /// from then on.
+    /// Switches to `address` for connections to `node`, after verifying that the node is reachable there. An address
+    /// that is already in use is not verified again.
     ///
     /// Returns `false` and changes nothing if `address` is an IP address and the node's known host name still works.
     async fn is_at(&self, node: NodeId, address: &PeerAddress) -> Result<bool, CallError> {

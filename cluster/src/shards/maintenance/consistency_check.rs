@@ -33,16 +33,18 @@ const MISMATCH_BACKOFF: Duration = Duration::from_secs(10);
 /// The progress of consistency checks for a shard that this node leads.
 #[derive(Default)]
 struct CheckState {
-    /// The log index to compare next. It is the leader's applied index at the previous check, so followers should have
-    /// reached it.
+    /// The log index at which to compare the replicas' digests next. The leader had already applied it at the previous
+    /// check, so followers should have reached it by now.
     next: u64,
     /// The last log index at which all members had the same digest.
     agreed: u64,
     /// The last log index at which all members reported the same hash of their entire state.
     full_agreed: u64,
-    /// The time of the last mismatch. Checks pause afterward, to let a resync start and to limit repeated alerts.
+    /// When the replicas' digests last disagreed. Checks pause afterward, which gives the diverged replica time to
+    /// start rebuilding and limits repeated alerts.
     differed: Option<Instant>,
-    /// When the leader last requested a full-state comparison (a checkpoint), and its applied log index afterward.
+    /// When the leader last wrote a checkpoint, and its applied log index just afterward. A checkpoint is an empty log
+    /// entry that makes every replica hash its entire state.
     checkpoint: Option<(Instant, u64)>,
 }
 
@@ -70,7 +72,7 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
 #[derive(Debug, PartialEq, Eq)]
 enum CheckResult {
     Agree,
-    /// The given nodes differ from a majority of the voters.
+    /// A majority of the voters agree on a digest, but the given nodes have a different one.
     Outlier(BTreeSet<NodeId>),
     /// The digests differ, and no majority of the voters agrees on one.
     Undecided,
@@ -174,8 +176,8 @@ impl Inner {
         }
     }
 
-    /// Compares the replicas' `digests` at `index`, starts a resync of any diverged minority, and returns whether there
-    /// was a mismatch.
+    /// Compares the replicas' state `digests` at log index `index`, and returns whether any differ. Replicas that
+    /// disagree with the majority are told to rebuild from the leader.
     async fn settle(&self, replica: &Replica, index: u64, digests: &BTreeMap<NodeId, u64>, with_rows: bool) -> bool {
         let shard = replica.shard;
         let voters = replica.voter_sets().into_iter().flatten().collect();

@@ -1,7 +1,8 @@
 //! Monitors free space on the data directory's disk.
 //!
-//! A node that is low on space leads only when no other node can. It transfers its leaderships and stands for election last. If it leads
-//! anyway, it rejects client writes. It still follows, votes and serves reads.
+//! A node that is low on space leads a shard only when no other node can. It transfers leadership of its shards and
+//! lets other nodes start elections first. If it still ends up as leader, it rejects client writes. It continues to
+//! replicate, vote and serve reads.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -49,8 +50,8 @@ impl DiskSpace {
     }
 }
 
-/// Checks the free disk space every [`DISK_CHECK_INTERVAL`] and adjusts this node's leadership accordingly, until
-/// `stop` is canceled.
+/// Checks the free disk space every [`DISK_CHECK_INTERVAL`] until `stop` is canceled. While space is low, this node
+/// avoids leading shards.
 pub(crate) async fn watch(inner: Arc<Inner>, dir: PathBuf, stop: CancellationToken) {
     let mut leaderless: Vec<(ShardId, Instant)> = Vec::new();
     let mut counted: Option<Instant> = None;
@@ -90,7 +91,7 @@ impl Inner {
         }
     }
 
-    /// Updates the metric of disk usage by kind of data.
+    /// Measures the disk space used by logs, snapshots and the key-value store, and publishes it as a metric.
     async fn count_bytes(&self, data: &Path) {
         let data = data.to_owned();
         if let Ok(kinds) = self.blocking.run(move || disk::bytes_by_kind(&data)).await {
@@ -119,8 +120,8 @@ impl Inner {
         }
     }
 
-    /// Transfers this node's leaderships if its disk is nearly full. A shard that cannot be transferred rejects client
-    /// commands.
+    /// Transfers leadership of this node's shards to other nodes if its disk is nearly full. If no node can take over a
+    /// shard, that shard rejects client commands.
     async fn step_down_or_reject(&self) {
         let is_low = self.disk_low.load(Ordering::Relaxed);
         for replica in self.replicas() {

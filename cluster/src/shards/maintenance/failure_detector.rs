@@ -1,13 +1,16 @@
 //! Fast failover from an unresponsive leader whose process is paused, or whose machine or network is gone.
 //!
-//! Raft waits for the lease and then for the election timeout, because a leader that misses heartbeats may only be slow. A follower can
-//! decide sooner. When heartbeats are missing, it asks the leader's process for the time, which needs neither the disk nor the Raft core. A
-//! leader that answers no quorum of voters for `election_min_ms` is considered dead (see `shards/failover.rs`).
+//! Raft waits for the leader's lease and then for the election timeout, because a leader that misses heartbeats may
+//! only be slow. This module decides sooner. When heartbeats stop, a follower asks the leader's process for the time, a
+//! request that needs neither the disk nor the Raft core. If a quorum of voters gets no response for `election_min_ms`,
+//! the leader is considered dead (see `shards/failover.rs`).
 //!
-//! The other voters are consulted first because openraft never restores a lease within a term, and one bad link must not cost it. A leader
-//! that wakes at the last moment may continue with a follower that has dropped its lease. That follower then votes for any candidate.
+//! A follower consults the other voters before it drops the leader's lease, because openraft never restores a lease
+//! within a term. One bad connection must not be enough. If the leader recovers at the last moment, a follower may
+//! already have dropped the lease, and will then vote for any candidate.
 //!
-//! Silence is measured in polls rather than in time, so a node that was itself paused does not suspect its peers.
+//! Silence is measured in polls rather than in elapsed time, so a node that was itself paused does not suspect its
+//! peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,11 +28,11 @@ use crate::transport::NodeId;
 /// The number of liveness checks per minimum election timeout. A leader that is not heard from for this many checks is
 /// considered dead.
 const CHECKS: u32 = 12;
-/// The number of liveness checks without a message from the leader after which this node probes the leader on every
+/// After this many liveness checks without a message from the leader, this node starts probing the leader on every
 /// check.
 const SUSPECT_AFTER: u32 = CHECKS / 2;
-/// The number of liveness checks without a message from the leader after which this node agrees with a peer that the
-/// leader has failed. It is below `CHECKS` because nodes do not check at the same moment.
+/// After this many liveness checks without a message from the leader, this node tells peers that ask that the leader is
+/// unresponsive. The value is below `CHECKS` because nodes do not check at the same moment.
 const CONFIRM_AFTER: u32 = CHECKS - 2;
 
 /// A detector of unresponsive leaders that counts the polls since each leader was last heard from.
@@ -45,8 +48,8 @@ impl FailureDetector {
         self.0.lock().get(&node).is_some_and(|looks| *looks >= CONFIRM_AFTER)
     }
 
-    /// Adds one missed liveness check to the count of each node in `leaders`, stops tracking all other nodes, and
-    /// returns the counts.
+    /// Records one liveness check. Increments the missed-check count of each node in `leaders` and returns the counts.
+    /// Nodes that are not in `leaders` are no longer tracked.
     fn check(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
         let mut all = self.0.lock();
         let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));

@@ -1,14 +1,16 @@
-//! One heartbeat timer for all shards of a node.
+//! A single heartbeat timer for all shards of a node, which reduces idle CPU usage.
 //!
-//! openraft ticks each replica about five times per heartbeat interval, each at its own phase, which is most of an idle node's work. A tick
-//! does two things: a leader sends a heartbeat if one is due, and a follower checks its election timeout. This task pauses the tick of a
-//! replica that needs it for neither:
+//! openraft runs a separate timer for each replica, which ticks about five times per heartbeat interval. These ticks
+//! are most of an idle node's work. On a tick, a leader sends a heartbeat if one is due, and a follower checks its
+//! election timeout. This task pauses the timer in two cases:
 //!
-//! - A leader's heartbeats are triggered from here, so those of all shards leave together.
-//! - A follower that accepted a heartbeat in the last round cannot time out in the next. Its tick resumes at most two heartbeat intervals
-//!   after the last one, and the election timeout is at least that long, so no election starts later than it would have.
+//! - On a leader, this task triggers the heartbeats instead, for all shards at once.
+//! - A follower that accepted a heartbeat in the last interval cannot time out in the next. Its timer resumes at most
+//!   two heartbeat intervals after the last heartbeat. The election timeout is at least that long, so no election is
+//!   delayed.
 //!
-//! Every other replica ticks as usual. Safety never depends on ticks: leases and timeouts are compared with the clock.
+//! Every other replica ticks as usual. Safety never depends on ticks, because leases and timeouts are compared with the
+//! clock.
 
 use std::sync::Arc;
 use std::time::Duration;

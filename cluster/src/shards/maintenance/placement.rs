@@ -44,7 +44,7 @@ pub struct PlacementPolicy {
     pub replicas: usize,
     /// The availability zone of each node. A shard's replicas are spread across zones as evenly as possible.
     pub zones: BTreeMap<NodeId, String>,
-    /// The nodes that are being decommissioned and should give up their replicas.
+    /// The nodes that are being decommissioned. Their replicas are moved to other nodes.
     pub leaving: BTreeSet<NodeId>,
 }
 
@@ -128,9 +128,10 @@ impl Placer {
     }
 }
 
-/// Returns the step that completes an interrupted placement change, if any.
+/// Returns the step that completes an interrupted move of a replica, if any.
 ///
-/// It looks for voters without a replica, learners awaiting promotion, and replicas on nodes that are not members.
+/// An interrupted move leaves a voter without a replica, a learner that was never promoted, or a replica on a node that
+/// is not a member.
 fn unfinished(
     held: &BTreeMap<NodeId, HostedShardsResponse>,
     led: &BTreeMap<ShardId, (NodeId, LedShard)>,
@@ -184,7 +185,8 @@ impl Inner {
         }
     }
 
-    /// Collects the hosted and led shards of every node that responds, including this one.
+    /// Asks every node, including this one, which shards it hosts and which it leads. Nodes that do not respond are
+    /// omitted.
     pub(crate) async fn all_hosted(&self) -> BTreeMap<NodeId, HostedShardsResponse> {
         let told = self.versions.reported_versions().into_keys();
         let asked = told.map(|node| async move {
@@ -329,7 +331,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Deletes all of a replica's data except its vote, then marks it as needing a resync before it can reopen.
+    /// Deletes all of a replica's data except its Raft vote. The replica must then be rebuilt from the leader before it
+    /// can reopen.
     async fn empty(&self, shard: ShardId) -> io::Result<()> {
         let _nothing_opens = self.opening.open_lock.lock().await;
         let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
@@ -352,7 +355,7 @@ impl Inner {
 }
 
 impl Replica {
-    /// Waits until openraft has released a stopped replica's storage. Until then, it may still write rows and
+    /// Waits until openraft has released a stopped replica's storage. Until then, openraft may still write rows and
     /// snapshots.
     pub(crate) async fn until_unused(self: Arc<Self>) {
         let in_use = self.in_use();

@@ -1,7 +1,8 @@
-//! Rebalances leaderships after restarts, which would otherwise leave the last node to return without any.
+//! Spreads shard leadership evenly across nodes. Without this, the last node to restart would lead no shards.
 //!
-//! The nodes ask each other which shards they lead. Once that has been stable for a while, the node with the most leaderships transfers one
-//! to the voter with the fewest, if that improves the balance. Then all wait again.
+//! The nodes ask each other which shards they lead. Once no leader has changed for a while, the node that leads the
+//! most shards transfers one to the voter that leads the fewest. It does so only if that improves the balance. The
+//! waiting period then starts again.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,15 +20,16 @@ use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The time that all leaderships must be unchanged before one is moved, which avoids transfers during a rolling
-/// restart.
+/// How long every shard must keep the same leader before leadership is rebalanced. This avoids transfers during a
+/// rolling restart.
 const STABLE_FOR: Duration = Duration::from_secs(30);
-/// The time for which a shard is not returned to a node that gave it up because of a slow disk. It is long because a
-/// disk may be slow only under a leader's load.
+/// After a node steps down as a shard's leader because its disk is slow, rebalancing does not make it the leader again
+/// for this long. The period is long because the disk may be slow only under a leader's load.
 const SLOW_DISK_EXCLUSION: Duration = Duration::from_secs(600);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Periodically transfers one leadership away from this node if it leads the most shards.
+/// Periodically checks whether this node leads the most shards, and if so transfers leadership of one to a less busy
+/// node.
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut known = None;
     let mut since = Instant::now();
@@ -60,9 +62,10 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
     }
 }
 
-/// Returns the next leadership transfer as `(shard, from, to)`, or `None` if the leaderships are balanced.
+/// Returns the next leadership transfer as `(shard, from, to)`, or `None` if leadership is evenly distributed.
 ///
-/// It moves a shard from the busiest leader to a voter that leads at least two fewer shards. Ties go to the lowest IDs.
+/// The shard moves from the node that leads the most shards to a voter that leads at least two fewer. Ties go to the
+/// lowest IDs.
 fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId, NodeId, NodeId)> {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (leader, _) in led.values() {
@@ -84,8 +87,8 @@ impl Inner {
     }
 }
 
-/// Returns whether a voter has a fast disk with enough space, is not draining, and has not given up the shard because of
-/// a slow disk within [`SLOW_DISK_EXCLUSION`].
+/// Returns whether a voter is a suitable leader for a shard. It must have a fast disk with enough space and must not be
+/// draining. It also must not have stepped down because of a slow disk within [`SLOW_DISK_EXCLUSION`].
 fn is_fit_to_lead(answer: FlushesResponse) -> bool {
     let is_fast = answer
         .took_ms

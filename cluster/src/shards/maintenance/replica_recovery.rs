@@ -35,8 +35,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for asking a peer for a shard's leader.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Closes failed replicas and reopens them when disk space is available, until `stop` is canceled or a storage failure
-/// requires the node to stop.
+/// Closes failed replicas and reopens them when disk space is available. Runs until `stop` is canceled or a storage
+/// failure requires the node to stop.
 pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken) {
     let mut pause = RECOVERY_BACKOFF_MIN;
     let mut tried = Instant::now();

@@ -42,7 +42,8 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval at which a snapshot is requested again, because requests are ignored while another snapshot is being
 /// written.
 const SNAPSHOT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
-/// The time without a leader after which a diverged replica is reopened, because its vote may be needed to elect one.
+/// How long a diverged replica stays closed while its shard has no leader. It is then reopened, because its vote may be
+/// needed to elect one.
 const LEADERLESS: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for a leader or for pending writes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -51,9 +52,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub(crate) struct Resyncs {
     in_progress: Mutex<BTreeSet<ShardId>>,
-    /// The time at which each shard's last resync started or finished.
+    /// For each shard, when its replica's most recent rebuild started or finished.
     at: Mutex<BTreeMap<ShardId, Instant>>,
-    /// The receivers of the state transfers that are in progress.
+    /// For each replica that is being rebuilt, the handler that receives the leader's snapshot and rows.
     receivers: Mutex<BTreeMap<ShardId, Arc<Receiver>>>,
 }
 
@@ -68,7 +69,8 @@ impl Resyncs {
         self.in_progress.lock().remove(&shard);
     }
 
-    /// Returns the receiver of the shard's state transfer, or `None` if no transfer is in progress.
+    /// Returns the handler that receives the leader's state while the replica of `shard` is being rebuilt, or `None` if
+    /// no transfer is in progress.
     pub(crate) fn receiver(&self, shard: ShardId) -> Option<Arc<Receiver>> {
         self.receivers.lock().get(&shard).cloned()
     }
@@ -112,8 +114,8 @@ impl Inner {
         }
     }
 
-    /// Waits for at least `pause` and returns `true` once another node leads the shard. Returns `false` if the shard is
-    /// leaderless for `LEADERLESS`.
+    /// Waits until `pause` has elapsed and another node leads the shard, then returns `true`. Returns `false` early if
+    /// the shard has had no leader for the `LEADERLESS` timeout.
     async fn is_led_for(&self, shard: ShardId, pause: Duration) -> bool {
         let (until, mut led) = (Instant::now() + pause, None);
         loop {

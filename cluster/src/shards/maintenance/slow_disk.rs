@@ -1,7 +1,7 @@
 //! Transfers leadership away from a node with a slow disk.
 //!
-//! While all followers are up, they form a quorum without the leader's disk. Once one of them fails, every commit waits for that disk.
-//! Leadership therefore moves to a voter whose log is much faster.
+//! While all followers are up, they can commit entries without waiting for the leader's disk. If one of them fails,
+//! however, every commit waits for that disk. Leadership therefore moves to a voter whose disk is much faster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,8 +46,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// Returns this node's disk status for a leader that is choosing a successor, or `None` if the shard has no open
-    /// replica here.
+    /// Returns this node's flush latency and disk status, which the shard's leader uses to choose a successor. Returns
+    /// `None` if this node has no open replica of the shard.
     pub(crate) fn flushes(&self, shard: ShardId) -> Option<FlushesResponse> {
         let took = self.replica(shard)?.flush_times.typical();
         Some(FlushesResponse {
@@ -57,7 +57,8 @@ impl Inner {
         })
     }
 
-    /// Returns the time since this node last gave up leadership of `shard` because of a slow disk.
+    /// Returns the time since this node last stepped down as leader of `shard` because its disk was slow, or `None` if
+    /// it never has.
     fn since_step_down(&self, shard: ShardId) -> Option<Duration> {
         self.slow_disk_step_downs.lock().get(&shard).map(Instant::elapsed)
     }
@@ -92,7 +93,8 @@ impl Inner {
 /// Chooses the voter with the fastest disk as the next leader. `own` is the current leader's log flush latency. Ties go
 /// to the first voter in `answers`.
 ///
-/// Returns `None` if no voter is much faster, or if any voter recently gave up the shard because of a slow disk.
+/// Returns `None` if no voter is much faster, or if any voter recently stepped down as leader because its own disk was
+/// slow.
 fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<NodeId> {
     let lately = |answer: &FlushesResponse| {
         answer
@@ -128,7 +130,8 @@ mod tests {
         }
     }
 
-    /// Returns the chosen successor, given the responses of nodes 1, 2 and so on.
+    /// Returns the ID of the node that would replace a leader whose flush latency is `own_ms`. `answers` holds the disk
+    /// status of nodes 1, 2 and so on.
     fn chosen(own_ms: u64, answers: &[FlushesResponse]) -> Option<u64> {
         let answers: Vec<_> = (1..).map(NodeId).zip(answers.iter().copied()).collect();
         successor(Duration::from_millis(own_ms), &answers).map(|node| node.0)

@@ -1,9 +1,9 @@
-//! Plans replica moves, one at a time, so that each shard has the desired number of replicas, spread over zones and
-//! balanced across nodes.
+//! Plans replica moves, one at a time. The goal is for each shard to have the desired number of replicas, spread over
+//! zones and balanced across nodes.
 //!
-//! A placement has two costs. The primary cost sums the squares of each shard's replica count per zone. Ties are broken
-//! by the sum of the squares of each node's replica count. A replica moves only if that lowers the cost, so the moves
-//! terminate.
+//! A placement is scored by two costs. The zone cost is the sum of the squared number of replicas that each shard has
+//! in each zone. The node cost, which breaks ties, is the sum of the squared number of replicas on each node. Every
+//! move must lower the cost, which guarantees that planning terminates.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,8 +32,8 @@ pub(super) struct Node {
 pub(super) type Nodes = BTreeMap<NodeId, Node>;
 type Placed = BTreeMap<ShardId, BTreeSet<NodeId>>;
 
-/// The cost of placing one replica on a node, as `(zone cost, node cost)`. Each is the change in the squared replica
-/// count, and the zone cost is compared first.
+/// How much one replica on a given node adds to the imbalance across zones and across nodes, in that order. Imbalance
+/// is the sum of squared replica counts. The zone value takes precedence in comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeLoad(i64, i64);
 
@@ -45,7 +45,8 @@ impl Sub for NodeLoad {
     }
 }
 
-/// Returns the next placement change, or `None` if none is needed or possible. `leaving` and `nodes` must be disjoint.
+/// Returns the next replica to add or remove, or `None` if no change is needed or possible. `nodes` may host replicas
+/// and `leaving` are being decommissioned, so no node may be in both.
 pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Placed, replicas: usize) -> Option<Step> {
     let held = |node: &NodeId| placed.values().filter(|members| members.contains(node)).count() as i64;
     let held: BTreeMap<NodeId, i64> = nodes.keys().map(|node| (*node, held(node))).collect();
@@ -130,7 +131,8 @@ mod tests {
         (1..=shards).map(|shard| (ShardId(shard), all.clone())).collect()
     }
 
-    /// Applies placement steps until none remain, and returns their number.
+    /// Applies planned replica additions and removals to `placed` until no more are needed, and returns how many were
+    /// applied.
     fn settle(nodes: &Nodes, placed: &mut Placed, replicas: usize) -> usize {
         for steps in 0..10_000 {
             match next_step(nodes, &NOBODY, placed, replicas) {

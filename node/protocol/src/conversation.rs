@@ -205,7 +205,8 @@ pub enum EntryContent {
         /// The file's size in bytes.
         bytes: u64,
     },
-    /// The customer was identified and now has a different ID. Visible only to staff.
+    /// The customer's identity was established, so the conversation now has a different customer ID. Visible only to
+    /// staff.
     Identified {
         /// The customer's previous ID.
         was: String,
@@ -217,15 +218,15 @@ pub enum EntryContent {
         /// The reason for the failure, as reported by the channel's provider.
         why: String,
     },
-    /// An external participant was added or removed.
+    /// A third party outside the contact center, such as a courier, was added to or removed from the conversation.
     ExternalParticipant {
         /// The external participant's display name in this conversation.
         name: String,
         /// Whether the participant was added (`true`) or removed (`false`).
         joined: bool,
     },
-    /// A participant who was already visible to the customer (in the `conference` or `barge` role) became the assignee.
-    /// Visible only to staff.
+    /// An agent or supervisor who had already joined the conversation became its assigned agent. Recorded only for the
+    /// `conference` and `barge` roles, which the customer can see. Visible only to staff.
     TookOver {
         /// The new assignee.
         agent: AgentId,
@@ -320,7 +321,8 @@ impl TranscriptEntry {
         })
     }
 
-    /// Fills in the agent's display name, using `name_of`, if the entry records that an agent or participant joined.
+    /// Adds the agent's display name to an entry that announces that an agent joined the conversation. `name_of` looks
+    /// up the name. Other entries are returned unchanged.
     pub fn named(mut self, name_of: impl Fn(AgentId) -> Option<String>) -> Self {
         if let EntryContent::Joined { agent, name } | EntryContent::ParticipantJoined { agent, name, .. } =
             &mut self.content
@@ -353,7 +355,8 @@ pub struct Conversation {
     pub customer: String,
     /// The current phase of the conversation's lifecycle.
     pub phase: Phase,
-    /// The assignee. While the conversation is offered, staff see the agent who received the offer.
+    /// The agent assigned to the conversation. While an offer is pending, staff instead see the agent who received the
+    /// offer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentId>,
     /// The display name of `agent`.
@@ -362,7 +365,7 @@ pub struct Conversation {
     /// Whether `agent` is a bot, in which case the customer can request a human agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_bot: bool,
-    /// The sequence number of the latest transcript entry that is visible to the reader.
+    /// The sequence number of the latest transcript entry that the caller is allowed to see.
     pub last_seq: Seq,
     /// When the conversation started, in milliseconds since the Unix epoch.
     pub started_at_ms: Millis,
@@ -375,13 +378,15 @@ pub struct Conversation {
     /// The conversation's tags. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// Third parties, such as couriers, who participate through a channel. Visible only to staff.
+    /// Third parties, such as couriers, who take part in the conversation by email, SMS or another channel. Visible
+    /// only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_participants: Vec<ExternalParticipant>,
     /// The agents who were mentioned in notes. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mentioned: Vec<AgentId>,
-    /// How far each party has read. Customers see only their own cursor and those of agents who can write to them.
+    /// The last transcript entry that each party has read. Customers see this only for themselves and for agents who
+    /// can write to them.
     pub read: Vec<ReadCursor>,
     /// The agents and supervisors who joined in addition to the assignee. Customers see only those who can write to
     /// them.
@@ -406,8 +411,8 @@ pub struct Conversation {
     /// The routing priority, from 0 (lowest) to 9 (highest). Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
-    /// The number that identifies the current offer or assignment. Agents include it in their commands. Visible only to
-    /// staff.
+    /// The number that identifies the current offer or assignment. Agents send it with their commands so that outdated
+    /// commands can be rejected. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub epoch: Option<Epoch>,
@@ -426,22 +431,23 @@ pub struct Conversation {
     /// The pending invitations to join the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invited: Vec<Invited>,
-    /// The name of the routing rule that classified the conversation. Visible only to staff.
+    /// The name of the routing rule that matched the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// The number of steps by which the routing requirements were relaxed in the current queue. Visible only to staff.
+    /// How many steps of the current queue's relaxation schedule have been applied. Each step lowers or removes a skill
+    /// requirement as the wait grows. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relaxed: Option<u8>,
 }
 
-/// A third party, such as a courier, who takes part in a conversation through a channel.
+/// A third party, such as a courier, who takes part in a conversation by email, SMS or another channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExternalParticipant {
     /// The external participant's display name in this conversation.
     pub name: String,
-    /// The name of the channel account (a `channel` resource) through which the participant is reached.
+    /// The name of the `channel` resource, such as an email or SMS account, that is used to reach the participant.
     pub account: String,
-    /// The participant's address on that channel, such as an email address or a phone number.
+    /// The external participant's address, such as an email address or a phone number.
     pub address: String,
 }
 
@@ -465,13 +471,15 @@ pub struct Invited {
     pub deadline_ms: Millis,
 }
 
-/// The end of a snooze: at `at_ms`, or when `agent` becomes available if that is earlier.
+/// When a scheduled or snoozed conversation enters its queue. It does so at `at_ms`, or earlier if `agent` becomes
+/// available again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScheduledFor {
     /// The latest time at which the conversation enters its queue, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// The agent whose return ends the snooze early. This agent is offered the conversation first.
+    /// If set, the conversation enters its queue early when this agent becomes available again. The agent gets the
+    /// first offer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentId>,
     /// Whether the conversation keeps its original arrival time, and thus its queue position. Only staff can set this.
@@ -492,10 +500,10 @@ pub struct Waiting {
     pub p90_ms: Option<u64>,
 }
 
-/// The position up to which one party has read a conversation.
+/// A read receipt, which records the last transcript entry that one party has read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReadCursor {
-    /// The party to whom the cursor belongs.
+    /// The customer or staff member who read the entries.
     pub reader: Party,
     /// The sequence number of the last entry that the party has read.
     pub seq: Seq,

@@ -27,7 +27,7 @@ pub const TOKEN_PROTOCOL_PREFIX: &str = "token.";
 
 /// The WebSocket close codes that nodes send (RFC 6455, section 7.4).
 pub mod close {
-    /// The node is draining or stopping. The client should reconnect to another node.
+    /// The node is shutting down. The client should reconnect to another node.
     pub const GOING_AWAY: u16 = 1001;
     /// The client sent a frame that violates RFC 6455.
     pub const PROTOCOL_ERROR: u16 = 1002;

@@ -5,12 +5,12 @@ use routing::limits::{
     NAME_MAX_BYTES, REMARK_MAX_BYTES, TAGS_MAX,
 };
 
-/// The maximum factor by which JSON escaping expands a string: one byte can become `\u0000`.
+/// The worst-case growth factor of a string under JSON escaping: one byte can become the six bytes `\u0000`.
 ///
 /// Text limits apply before escaping, so frames are sized for this worst case.
 pub const JSON_TIMES_MAX: usize = 6;
-/// The maximum number of bytes of text in one frame, before JSON escaping. It covers a customer's first message with
-/// all attributes, and an agent's view of a conversation.
+/// The maximum amount of user text in one frame, in bytes before JSON escaping. It must fit both a customer's first
+/// message with all attributes and a full conversation as agents see it.
 const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
     + ALL_ATTRIBUTES_MAX_BYTES
     + TAGS_MAX * NAME_MAX_BYTES
@@ -24,7 +24,7 @@ pub const FRAME_REST_MAX_BYTES: usize = 128 << 10;
 pub const FRAME_MAX_BYTES: usize = 1 << 20;
 /// The maximum size of a WebRTC signaling message, in bytes.
 pub const SIGNAL_MAX_BYTES: usize = 16 << 10;
-/// The upper end of the integer range that every JSON parser, including JavaScript's, represents exactly.
+/// The limit for integers sent as JSON numbers. JavaScript cannot represent all larger integers exactly.
 pub const JSON_WHOLE_MAX: u64 = 1 << 53;
 /// The maximum number of items on one page of a listing.
 pub const PAGE_MAX: usize = 500;

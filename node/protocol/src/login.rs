@@ -9,7 +9,7 @@ use crate::token::SECRET_MIN_BYTES;
 
 /// The maximum length of a string in the SSO settings, in bytes.
 pub const LOGIN_TEXT_MAX_BYTES: usize = 2_048;
-/// The maximum number of groups in each of the SSO settings `agents` and `supervisors`.
+/// The maximum number of identity provider groups in the `agents` or `supervisors` list of the single sign-on settings.
 pub const GROUPS_MAX: usize = 100;
 
 /// A tenant's single sign-on (SSO) settings: the OpenID Connect provider and the groups that may sign in.
@@ -46,8 +46,8 @@ pub struct Login {
     #[serde(default)]
     #[schema(max_items = 100)]
     pub supervisors: Vec<String>,
-    /// The bearer token with which the identity provider creates, disables and deletes agents through SCIM
-    /// (`/scim/v2/ten_…`). It must be at least 32 bytes long and is never returned by the API.
+    /// The bearer token that authenticates the identity provider's SCIM requests (`/scim/v2/ten_…`), which create,
+    /// disable and delete agents. It must be at least 32 bytes long and is never returned by the API.
     #[serde(default)]
     #[schema(min_length = 32, max_length = 2048, format = Password)]
     pub scim_token: Option<String>,

@@ -16,14 +16,13 @@ pub struct StatusBody {
     pub nodes: BTreeMap<String, String>,
     /// The public API URL of each node, by node ID.
     pub public_urls: BTreeMap<String, String>,
-    /// The IDs of the nodes that are draining.
+    /// The IDs of the nodes that are moving their work and clients to other nodes before they stop.
     pub draining: Vec<u64>,
-    /// The versions of the replicated log's format that each node's build supports, by node ID. Unreachable nodes are
-    /// omitted.
+    /// The Raft log format versions that each node's software supports, by node ID. Unreachable nodes are omitted.
     #[serde(default)]
     pub versions: BTreeMap<String, VersionsBody>,
-    /// The pending upgrade to a newer version of the replicated log's format, which all nodes support, or `null` if
-    /// there is none.
+    /// The pending upgrade of the Raft log format, or `null` if there is none. An upgrade is pending when all nodes
+    /// support a newer format than the one in use.
     #[serde(default)]
     pub upgrade: Option<UpgradeBody>,
     /// The time zone database in use on the responding node.
@@ -34,7 +33,8 @@ pub struct StatusBody {
     /// The shards that have no replica on the responding node.
     #[serde(default)]
     pub remote_shards: Vec<u32>,
-    /// The target number of replicas per shard, or `null` if no target is set and replicas stay where they were added.
+    /// The target number of replicas per shard. If `null`, no target is set and the cluster does not move replicas
+    /// automatically.
     #[serde(default)]
     pub replicas: Option<u16>,
     /// The zone (failure domain) of each node that has one, by node ID.
@@ -52,21 +52,22 @@ pub struct TimeZonesBody {
     pub source: String,
 }
 
-/// The range of versions of the replicated log's format that a node's build supports.
+/// The oldest and newest Raft log format versions that a node's software supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionsBody {
-    /// The oldest version of the replicated log's format that the build supports.
+    /// The oldest Raft log format version that the node's software supports.
     pub oldest: u16,
-    /// The newest version of the replicated log's format that the build supports.
+    /// The newest Raft log format version that the node's software supports.
     pub newest: u16,
 }
 
-/// An upgrade that all nodes support but that has not been finalized yet.
+/// A pending upgrade of the Raft log format. All nodes support the new version, but it is not enabled until the upgrade
+/// is finalized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeBody {
-    /// The version of the replicated log's format that the upgrade enables.
+    /// The Raft log format version that the cluster will use after the upgrade.
     pub to: u16,
-    /// The seconds until the upgrade is finalized automatically, or `null` if an operator must finalize it.
+    /// The number of seconds until the upgrade is finalized automatically, or `null` if an operator must finalize it.
     pub due_s: Option<u64>,
 }
 
@@ -112,16 +113,15 @@ pub struct ShardBody {
     pub digest_index: u64,
     /// A hexadecimal digest of the replica's state at `digest_index`, for comparing replicas.
     pub digest: String,
-    /// The version of the replicated log's format that is enabled in the shard. A node's build must support this
-    /// version to host a replica.
+    /// The Raft log format version that the shard currently uses. A node must support this version to host a replica.
     #[serde(default)]
     pub version: u16,
     /// The reason why the replica is not running, or `null` if it is running.
     #[serde(default)]
     pub closed: Option<String>,
-    /// The number of commands waiting to be proposed.
+    /// The number of commands queued for submission to the shard's Raft log.
     pub pending: u64,
-    /// The number of log entries by which each other member lags, by node ID. Reported only by the leader.
+    /// How many log entries each of the shard's other replicas is behind, by node ID. Reported only by the leader.
     pub lag: BTreeMap<String, u64>,
 }
 

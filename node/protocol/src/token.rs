@@ -164,11 +164,11 @@ pub struct Grant {
     pub subject: String,
     /// The `aud` claim, which must match the nodes' `auth.audience` setting.
     pub audience: String,
-    /// Trusted attributes of the bearer, which are added to the conversations that they start.
+    /// Trusted key-value data about the token's user. It is added to every conversation that the user starts.
     pub attributes: Attributes,
     /// The optional `iss` claim, which identifies the token's issuer.
     pub issuer: Option<String>,
-    /// A web origin from which the token may be used, in addition to those that the node's configuration allows.
+    /// An additional web origin that may use this token, besides the origins allowed in the node's configuration.
     pub origin: Option<String>,
     /// When the token becomes valid (`nbf`), in seconds since the Unix epoch.
     pub not_before_s: u64,

@@ -1,4 +1,4 @@
-//! The metrics by which runs are compared: wait times, service level, occupancy and fairness.
+//! Metrics for comparing routing simulations: wait times, service level, agent occupancy and fairness.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -21,7 +21,7 @@ pub struct RunMetrics {
     pub name: String,
     /// The metrics of all queues combined.
     pub all: Numbers,
-    /// The metrics of each queue, by queue name. Conversations that no queue admitted are listed under `-`.
+    /// The metrics of each queue, by queue name. Conversations that never entered a queue are listed under `-`.
     pub queues: BTreeMap<String, Numbers>,
     /// The fraction of agents' available time during which they had work, from 0 to 1. `None` for recorded history, or
     /// if no agent was available.
@@ -31,13 +31,13 @@ pub struct RunMetrics {
     pub fairness: Option<f64>,
     /// The occupancy of each agent who was available, from 0 to 1, in ascending order.
     pub agents: Vec<f64>,
-    /// Conversation counts per 15-minute arrival interval, as
-    /// `(start time, offered, answered within the SLA threshold, abandoned)`.
+    /// Conversation counts for each 15-minute interval, grouped by arrival time. Each tuple is
+    /// `(interval start, arrived, answered within the SLA threshold, abandoned)`.
     pub quarters: Vec<(Millis, u64, u64, u64)>,
     /// The wait times of answered conversations in milliseconds, in ascending order.
     #[serde(skip)]
     pub waits_ms: Vec<u64>,
-    /// The number of conversations whose simulated wait was longer than the customer is known to tolerate.
+    /// The number of customers who waited longer in the simulation than the recorded data shows they would tolerate.
     pub beyond_known_patience: u64,
 }
 
@@ -52,9 +52,11 @@ pub struct Numbers {
     pub within_target: u64,
     /// The number of conversations that the customer abandoned before they were answered.
     pub abandoned: u64,
-    /// The number of conversations abandoned within the queue's SLA threshold.
+    /// The number of customers who gave up waiting before the queue's SLA threshold had passed. They do not count
+    /// against the service level.
     pub abandoned_within: u64,
-    /// The number of conversations that were rejected, canceled or closed as offline before they were answered.
+    /// The number of conversations that ended unanswered because they were rejected or canceled, or because their queue
+    /// was full or closed.
     pub turned_away: u64,
     /// The average speed of answer (ASA), which is the mean wait of answered conversations, in milliseconds.
     pub asa_ms: u64,
@@ -183,7 +185,7 @@ impl Collector {
         quarter.2 += u64::from(status == WaitOutcome::Left);
     }
 
-    /// Computes the final metrics and labels them with `name`.
+    /// Computes the final metrics of the simulation run. `name` identifies the run in tables and charts.
     pub fn finish(self, name: String) -> RunMetrics {
         let (all, waits_ms) = self.all.finish();
         let agents: Vec<(u64, u64)> = self.agents.into_values().filter(|(there, _)| *there > 0).collect();

@@ -1,10 +1,12 @@
-//! A model of each customer's handling time and patience, independent of the routing policy.
+//! Estimates each customer's handling time and patience (how long they will wait), independently of the routing policy.
 //!
-//! A trace lacks the patience of customers who were answered, and the handling time of those who abandoned. These
-//! values are sampled with the conversation ID as the seed, so every policy is tested with the same customers.
+//! Recorded history does not show the patience of customers who were answered, or the handling time of those who gave
+//! up. These values are sampled with the conversation ID as the seed, so every policy is tested with the same
+//! customers.
 //!
-//! The waits of answered customers are right-censored observations of patience, so its distribution is estimated with
-//! the method of Kaplan and Meier (1958). Each sample is conditional on the time that the customer actually waited.
+//! An answered customer's wait is only a lower bound on their patience (a right-censored observation). The distribution
+//! is therefore estimated with the Kaplan-Meier method (1958). A sampled patience is always longer than the customer's
+//! actual wait.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,8 @@ use routing::random::SplitMix64;
 
 use super::trace::HistoryConversation;
 
-/// The minimum number of observations for sampling from a single queue. Below it, the data of all queues is used.
+/// The minimum number of observations that a queue needs for its own distribution to be used. With fewer, values are
+/// sampled from the data of all queues.
 const ENOUGH: usize = 20;
 
 /// The simulated behavior of one conversation's customer.
@@ -22,8 +25,8 @@ const ENOUGH: usize = 20;
 pub struct Person {
     /// The handling time of the conversation, in milliseconds.
     pub service_ms: u64,
-    /// How long the customer waits before abandoning, in milliseconds. `None` if the trace gives no estimate, for
-    /// example because no customer abandoned after so long a wait.
+    /// How long the customer waits before giving up, in milliseconds. `None` if the recorded history gives no estimate,
+    /// for example because nobody who waited this long gave up.
     pub patience_ms: Option<u64>,
 }
 
@@ -38,13 +41,13 @@ pub struct People {
 struct Sample {
     /// The observed handling times in milliseconds, in ascending order.
     served_ms: Vec<u64>,
-    /// The observed waits in milliseconds, in ascending order, each with whether the customer abandoned.
+    /// The recorded waits as `(milliseconds waited, whether the customer gave up)`, shortest first.
     waits: Vec<(u64, bool)>,
     survival: Vec<(u64, f64)>,
 }
 
 impl People {
-    /// Estimates the distributions from recorded conversations.
+    /// Estimates the distributions of handling time and customer patience from recorded conversations.
     pub fn of(conversations: &[HistoryConversation]) -> Self {
         let mut people = Self {
             all: Sample::default(),
@@ -61,8 +64,8 @@ impl People {
         people
     }
 
-    /// Returns the handling time and patience for a conversation. Values that were not observed are sampled
-    /// deterministically from the conversation ID.
+    /// Returns a conversation's handling time and how long its customer is willing to wait. Values missing from the
+    /// recorded history are sampled, with the conversation ID as the seed.
     pub fn person(&self, of: &HistoryConversation) -> Person {
         let own = of.entered.and_then(|queue| self.by_queue.get(&queue));
         let left = |sample: &&Sample| sample.waits.iter().filter(|(_, left)| *left).count() >= ENOUGH;
@@ -118,8 +121,10 @@ impl Sample {
         self.served_ms.get(at).copied().unwrap_or(0)
     }
 
-    /// Samples a patience by inverse transform. Returns the first time at which survival, conditional on having waited
-    /// `waited_ms`, is at most `u`.
+    /// Samples how long a customer will wait in total, given that they have already waited `waited_ms`.
+    ///
+    /// Applies inverse transform sampling to the survival curve, with `u` as the uniform random value. Returns `None`
+    /// if the curve never falls low enough.
     fn patience_ms(&self, waited_ms: u64, u: f64) -> Option<u64> {
         let after = self.survival.partition_point(|(at_ms, _)| *at_ms <= waited_ms);
         let now = after.checked_sub(1).map_or(1.0, |before| self.survival[before].1);
@@ -135,7 +140,7 @@ pub enum WaitOutcome {
     Answered,
     /// The customer abandoned the conversation before it was answered.
     Left,
-    /// The conversation was rejected, canceled or closed as offline before it was answered.
+    /// The conversation ended unanswered because it was rejected or canceled, or because its queue was full or closed.
     TurnedAway,
 }
 
@@ -151,15 +156,15 @@ impl WaitOutcome {
     }
 }
 
-/// Returns whether the customer ran out of patience. This includes silent abandonments, which reports count as
-/// answered.
+/// Returns whether the customer gave up waiting. This includes customers who never responded to the agent's first
+/// message, although reports count those conversations as answered.
 fn has_left(of: &HistoryConversation) -> bool {
     WaitOutcome::of(of.answered_at_ms, of.outcome) == WaitOutcome::Left
         || of.outcome == Some(CloseOutcome::SilentAbandoned)
 }
 
 /// Returns how long the customer waited until the conversation was answered or ended, in milliseconds. Returns `None`
-/// if it never waited, for example because it was closed as offline.
+/// if there was no wait, for example because the queue was closed.
 pub fn wait_ms(of: &HistoryConversation) -> Option<u64> {
     if of.waited_ms.is_some() {
         return of.waited_ms;
@@ -172,12 +177,13 @@ pub fn wait_ms(of: &HistoryConversation) -> Option<u64> {
     Some(until_ms.saturating_sub(of.started_at_ms))
 }
 
-/// Returns a uniform value in `[0, 1)` that is determined by the conversation ID and `stream`.
+/// Returns a deterministic pseudorandom value in `[0, 1)` for a conversation. Use a different `stream` for each
+/// quantity that is sampled.
 fn draw(conversation: ConversationId, stream: u64) -> f64 {
     (seed(conversation, stream) >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// Returns output number `stream` of a generator seeded with the conversation ID. The cost is linear in `stream`.
+/// Seeds a random number generator with the conversation ID, skips `stream` outputs and returns the next one.
 fn seed(conversation: ConversationId, stream: u64) -> u64 {
     let mut numbers = SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64);
     for _ in 0..stream {

@@ -6,7 +6,7 @@ use plotters::prelude::*;
 use super::metrics::{INTERVAL_MS, RunMetrics};
 
 const SIZE: (u32, u32) = (1_280, 880);
-/// The maximum number of points for which a curve is drawn with point markers.
+/// Curves with more than this many points are drawn without point markers.
 const MARKED: usize = 48;
 const COLOURS: [RGBColor; 6] = [
     RGBColor(90, 90, 90),
@@ -107,8 +107,8 @@ fn lines(area: &Area<'_>, panel: &Panel<'_>, curves: &[Curve]) -> Result<(), Plo
         .map_err(failed)
 }
 
-/// Draws the cumulative distribution of the waits of answered conversations, up to the highest 99th percentile of any
-/// run.
+/// Draws the cumulative distribution of wait times for answered conversations. The time axis ends at the largest 99th
+/// percentile among the runs.
 fn waits(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let longest_s = runs.iter().map(|run| run.all.p99_ms).max().unwrap_or(0) as f64 / 1000.0;
     let curve = |run: &RunMetrics| -> Vec<(f64, f64)> {
@@ -136,12 +136,13 @@ fn hours_from(runs: &[RunMetrics]) -> (u64, f64) {
     (first, (last.saturating_sub(first) + INTERVAL_MS) as f64 / 3_600_000.0)
 }
 
-/// Returns the midpoint of the interval that starts at `at`, in hours since `first`.
+/// Returns the chart's x coordinate for the 15-minute interval starting at `at`: its midpoint, in hours since `first`.
 fn middle_hour(at: u64, first: u64) -> f64 {
     (at - first + INTERVAL_MS / 2) as f64 / 3_600_000.0
 }
 
-/// Draws the percentage of each interval's arrivals that were answered within the SLA threshold.
+/// Draws the service level chart: for each 15-minute interval, the percentage of new conversations answered within the
+/// SLA threshold.
 fn levels(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let (first, hours) = hours_from(runs);
     let curve = |run: &RunMetrics| {

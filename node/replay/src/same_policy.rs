@@ -29,16 +29,16 @@ const SUPPORT: QueueId = QueueId(1);
 const SALES: QueueId = QueueId(2);
 const OFFICE: CalendarId = CalendarId(3);
 const AGENTS: u128 = 8;
-/// An agent with ample capacity and no queues, who receives transfers and consults.
+/// The agent who receives transfers and consultation requests. They have ample capacity and belong to no queue.
 const EXPERT: AgentId = AgentId(99);
-/// Thursday, January 8, 1970, 09:00 UTC.
+/// The start of the simulated period: Thursday, January 8, 1970, 09:00 UTC.
 const FROM_MS: Millis = (7 * 24 + 9) * HOUR_MS;
 const HOUR_MS: u64 = 3_600_000;
 const LASTS_MS: u64 = 2 * HOUR_MS;
 /// How long agents take to answer an offer, in milliseconds.
 const ACCEPT_MS: u64 = 2_000;
 
-/// The name of a test case, and a function that applies it to an arrival.
+/// A test case: its name, and a function that configures how a simulated conversation is handled.
 type Treatment = (&'static str, fn(&mut Arrival));
 
 /// Returns a test case for each way of handling a conversation. Step delays are in seconds.
@@ -166,7 +166,8 @@ fn agents() -> Vec<(AgentId, Arc<AgentSettings>)> {
     (1..=AGENTS).map(AgentId).chain([EXPERT]).map(agent).collect()
 }
 
-/// The data that a cluster would store during the run, and the run's actual metrics.
+/// The results of the original simulation: the history that a real cluster would have stored, and the metrics measured
+/// directly.
 struct RecordedRun {
     entries: BTreeMap<ConversationId, Vec<Entry>>,
     archived: Vec<ConversationView>,
@@ -249,7 +250,8 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
     inputs
 }
 
-/// Returns the metrics of the original run, of its trace, and of the replay of that trace.
+/// Simulates the test cases and returns three sets of metrics to compare: measured directly, computed from the exported
+/// history, and measured by replaying that history.
 fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
     let mut world = World::new(FROM_MS).expect("the simulation starts");
     let policy = Box::new(policy());

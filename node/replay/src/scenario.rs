@@ -9,7 +9,7 @@ use routing::simulation::{Step, StepAction};
 /// record the actual value.
 const TRANSFER_WAIT_MS: u64 = 60_000;
 
-/// What happened in one conversation, as [`extract`] reads it from the transcript.
+/// The timeline of one conversation, which [`extract`] reconstructs from its transcript for replay.
 #[derive(Debug, Default)]
 pub(super) struct Scenario {
     pub steps: Vec<Step>,
@@ -20,20 +20,21 @@ pub(super) struct Scenario {
     pub offers_failed: u32,
 }
 
-/// The state of [`extract`] between entries.
+/// The working state of [`extract`] as it iterates over a transcript.
 struct Extractor<'a> {
     extracted: Scenario,
     entries: &'a [Entry],
-    /// The time from which the next step's delay is measured, or `None` while no agent is assigned.
+    /// The time of the previous replay step, or of the assignment if that is later. `None` while no agent is assigned.
     since_ms: Option<Millis>,
-    /// The milliseconds of handling time since the last step that were spent in assignments that ended involuntarily,
-    /// for example by a lost connection. They are added to the next step's delay.
+    /// Handling time to add to the next replay step's delay, in milliseconds. It accumulates when an assignment ends
+    /// involuntarily, for example because the agent lost their connection.
     over_ms: u64,
     /// The time at which the conversation started waiting.
     waits_since_ms: Millis,
-    /// The total time for which the conversation has been assigned to agents so far, in milliseconds.
+    /// The total time that the conversation has been assigned to agents so far, in milliseconds.
     held_ms: u64,
-    /// Whether the conversation is closed. Participants who leave because it closed do not produce steps.
+    /// Whether the conversation is currently closed. While it is, a participant's departure is not recorded as an
+    /// action to replay.
     closed: bool,
 }
 
@@ -201,7 +202,8 @@ impl Extractor<'_> {
         later.find_map(|entry| Some((entry.kind.new_owner()?, entry.at_ms)))
     }
 
-    /// Returns whether `agent` was a participant until the moment of the entry at index `at`, as in a warm transfer.
+    /// Returns whether `agent` stopped being a participant just before transcript entry `at`, with the same timestamp.
+    /// This indicates a warm transfer to that agent.
     fn was_there(&self, at: usize, agent: AgentId) -> bool {
         let before = self.entries[..at].iter().rev();
         let mut now = before.take_while(|entry| entry.at_ms == self.entries[at].at_ms);

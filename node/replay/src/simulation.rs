@@ -1,4 +1,5 @@
-//! Runs a trace's customers and agent shifts under a policy, in a simulator that uses the production routing code.
+//! Replays recorded customer arrivals and agent shifts under a given routing policy. The simulator uses the production
+//! routing code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use super::trace::{HistoryConversation, Trace};
 use policy::calendars::{CalendarError, prepare};
 use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of, split_draw};
 
-/// The maximum number of failed offers replayed for one conversation.
+/// The maximum number of declined, expired or withdrawn offers that are replayed for one conversation.
 const OFFERS_FAILED_MAX: u32 = 16;
 
 /// A routing policy and a set of agents to simulate.
 pub struct Plan {
     /// The name of the plan, as shown in comparisons and errors.
     pub name: String,
-    /// The routing policy. Queues that also appear in the trace must have the trace's IDs.
+    /// The routing policy to simulate. A queue that also exists in the recorded history must keep the same ID.
     pub policy: Policy,
     /// The agents and their settings. Agents must have the same IDs as in the trace, because presence changes of
     /// unlisted agents are ignored.
@@ -156,8 +157,8 @@ fn arrival(people: &People, of: &HistoryConversation, classification: Classifica
     }
 }
 
-/// Classifies a conversation as recorded or with the plan's rules. Returns `None` if the rules select no queue and the
-/// recorded queue is not in the plan.
+/// Determines a conversation's queues, priority and skills, either from the recorded history or from the plan's rules.
+/// Returns `None` if the rules select no queue and the recorded queue is not in the plan.
 fn classification(
     classifier: &Classifier,
     plan: &Plan,
@@ -288,8 +289,8 @@ fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
     }
 }
 
-/// Recomputes the policy's calendars from the start of the trace. The stored business hours may not cover the period,
-/// because they begin when the calendar was saved and past ones may have been pruned.
+/// Recomputes the policy's business hours so that they cover the replayed period. The stored hours may not, because
+/// they start when the calendar was saved and old entries may have been pruned.
 fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, ReplayError> {
     let made = prepare(&mut policy, None, trace.from_ms);
     made.map_err(|(calendar, error)| ReplayError::Calendar {
@@ -300,7 +301,8 @@ fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, Re
     Ok(policy)
 }
 
-/// Returns the baseline plan, which uses the trace's own policy, agents and recorded classifications.
+/// Returns the baseline for comparisons: a plan with the recorded policy and agents. Each conversation keeps its
+/// recorded queue, priority and skills.
 ///
 /// # Errors
 /// Returns [`ReplayError::Calendar`] if a calendar's business hours cannot be computed.
@@ -314,10 +316,10 @@ pub fn recorded_plan(trace: &Trace) -> Result<Plan, ReplayError> {
     })
 }
 
-/// Builds a plan from an alternative policy, such as one loaded from a tenant file.
+/// Builds a simulation plan from an alternative routing policy, such as one loaded from a tenant's configuration file.
 ///
-/// Agents of the trace that are not in `agents` are added, with their queues matched by name. Also returns a warning
-/// for each of their queues and skills that `policy` does not define.
+/// Recorded agents who are missing from `agents` are added, and their queues are matched to `policy` by name. Returns
+/// the plan and a warning for each such queue or skill that `policy` does not define.
 ///
 /// # Errors
 /// Returns [`ReplayError::Calendar`] if a calendar's business hours cannot be computed.

@@ -61,13 +61,13 @@ pub struct HistoryConversation {
     pub started_at_ms: Millis,
     /// The name of the routing rule that matched the conversation, if any.
     pub rule: Option<String>,
-    /// The first queue that admitted the conversation, if any.
+    /// The first queue that the conversation entered, if any.
     pub entered: Option<QueueId>,
     /// The conversation's final priority, from 0 to 9.
     pub priority: u8,
     /// The skills that the conversation required when it started.
     pub required: Vec<Requirement>,
-    /// The skills that the conversation preferred when it started.
+    /// The skills that were preferred, but not required, in an agent when the conversation started.
     pub preferred: Vec<Requirement>,
     /// The conditions that an agent had to meet to be offered the conversation.
     #[schema(value_type = Vec<Object>)]
@@ -82,7 +82,7 @@ pub struct HistoryConversation {
     pub answered_at_ms: Option<Millis>,
     /// The time at which the conversation was first closed, in Unix milliseconds.
     pub ended_at_ms: Option<Millis>,
-    /// The outcome with which the conversation was first closed.
+    /// How the conversation ended. If it was reopened, this is the outcome of the first close.
     pub outcome: Option<CloseOutcome>,
     /// The total time that the conversation was assigned to agents, including pauses and wrap-up, in milliseconds.
     pub served_ms: u64,
@@ -90,8 +90,8 @@ pub struct HistoryConversation {
     /// excluded.
     #[serde(default)]
     pub waited_ms: Option<u64>,
-    /// The actions taken on the conversation, such as pauses and transfers, in order. Empty if it was only handled and
-    /// closed.
+    /// The actions taken on the conversation, such as pauses and transfers, in order. Empty if closing it was the only
+    /// action.
     #[serde(default)]
     #[schema(value_type = Vec<Object>)]
     pub story: Vec<Step>,

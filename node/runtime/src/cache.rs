@@ -55,10 +55,11 @@ where
         self.0.insert(key, value).await;
     }
 
-    /// Returns the cached value, or awaits `load` and caches its result. Concurrent misses of one key share one load.
+    /// Returns the cached value, or awaits `load` and caches its result. Concurrent calls for the same missing key
+    /// share a single load.
     ///
     /// # Errors
-    /// Returns the error of the shared load to all of its callers. Errors are not cached.
+    /// If the load fails, every caller that waited for it receives the error. Errors are not cached.
     pub async fn get_or_load<E>(&self, key: K, load: impl Future<Output = Result<V, E>>) -> Result<V, E>
     where
         E: Clone + Send + Sync + 'static,

@@ -15,9 +15,9 @@ pub struct Certificate {
     label: &'static str,
     /// The certificate's name in warnings.
     name: &'static str,
-    /// The consequence of expiry.
+    /// The part of the warning that explains what stops working when the certificate expires.
     ended: &'static str,
-    /// The instructions for renewal.
+    /// The part of the warning that explains how to renew the certificate.
     renewal: &'static str,
 }
 

@@ -1,7 +1,7 @@
-//! The wall clock for code outside the state machine, which takes its time only from the log.
+//! The wall clock for all code except the replicated state machine, which uses only timestamps from the log.
 //!
-//! A cluster member extrapolates from the time that the nodes last agreed on. Token expiry and ID timestamps are
-//! therefore consistent across nodes, and a jump of the system clock does not disconnect clients.
+//! A node takes the last time that the cluster agreed on and adds the time elapsed since. Token expiry and ID
+//! timestamps are therefore consistent across nodes, and a jump of the system clock does not disconnect clients.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -16,7 +16,8 @@ type ClockAnchor = Option<(Millis, Instant)>;
 
 static ANCHOR: RwLock<ClockAnchor> = RwLock::new(None);
 
-/// Sets the cluster time from which [`now_ms`] extrapolates. `None` selects the system clock.
+/// Synchronizes [`now_ms`] with the time that the cluster's nodes agreed on. Pass `None` to fall back to the system
+/// clock.
 ///
 /// The value comes from [`cluster::shards::Shards::cluster_time`].
 pub fn agreed(time: ClockAnchor) {

@@ -32,19 +32,19 @@ pub struct ClusterSettings {
     pub raft: RaftTimeouts,
     /// The number of log entries between snapshots of a shard.
     pub snapshot_entries: u64,
-    /// The number of log entries retained before the second newest snapshot, for lagging followers.
+    /// The number of log entries to keep before the second-newest snapshot. They let a lagging follower catch up
+    /// without a snapshot transfer.
     pub retained_log_entries: u64,
     /// The default number of tenant shards, excluding the metadata shard. It is used only when the cluster is
     /// initialized.
     pub shard_count: u32,
-    /// How long the cluster waits to finalize an upgrade automatically once all nodes support it, in seconds. With 0,
-    /// an operator must finalize it.
+    /// The delay before the cluster automatically enables a new Raft log format, in seconds. It starts once all nodes
+    /// support the format. If 0, an operator must finalize the upgrade.
     pub auto_upgrade_after_s: u64,
-    /// The interval between comparisons of the full state of a shard's replicas, in seconds. A value of 0 disables the
-    /// comparisons.
+    /// How often each shard's replicas are checked for identical state, in seconds. A value of 0 disables the check.
     pub consistency_check_interval_s: u64,
-    /// The seconds within which erased data is removed from logs and snapshots. 0 means no deadline. See
-    /// [`cluster::config::Config::erasure_deadline`].
+    /// The maximum time that erased data may remain in logs and snapshots, in seconds. A value of 0 means no deadline.
+    /// See [`cluster::config::Config::erasure_deadline`].
     pub erasure_deadline_s: u64,
     /// How long a node must be unreachable before its replicas are recreated on other nodes, in seconds.
     pub replace_after_s: u64,
@@ -72,7 +72,8 @@ pub struct NodeSettings {
     pub cluster_advertise: PeerAddress,
     /// The node's failure domain, such as a data center or rack. Empty if not set.
     pub zone: String,
-    /// Addresses of other nodes to try in addition to those stored in the cluster, by node ID.
+    /// Extra addresses for reaching other nodes, by node ID. They are tried in addition to the addresses stored in the
+    /// cluster.
     pub cluster_peers: BTreeMap<NodeId, PeerAddress>,
     /// The address on which the node serves the REST API, WebSockets and web pages.
     pub api_listen: SocketAddr,
@@ -87,7 +88,7 @@ pub struct NodeSettings {
     pub trusted_proxies: Vec<IpNet>,
     /// The address on which the node serves the admin API, metrics and health checks.
     pub admin_listen: SocketAddr,
-    /// The maximum time that a stopping node spends draining, in seconds.
+    /// How long a stopping node may spend moving its work and clients to other nodes, in seconds.
     pub drain_timeout_s: u64,
 }
 
@@ -109,7 +110,7 @@ pub struct AuthSettings {
 /// A named key for the admin API. Its `Debug` output redacts the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AdminKey {
-    /// The name that identifies the key's user in commands and in the audit log.
+    /// The key's name, which identifies the administrator in the audit log and in the commands that they submit.
     pub name: String,
     /// The secret that the administrator presents to authenticate.
     pub key: String,
@@ -194,7 +195,7 @@ pub struct LogSettings {
 pub struct TracingSettings {
     /// The base URL of the OTLP/HTTP collector, or `None` to disable tracing.
     pub otlp_url: Option<String>,
-    /// The sampling interval: one in this many messages is traced.
+    /// The trace sampling rate: a value of N traces one in every N messages.
     pub sample_one_in: u64,
 }
 
@@ -226,7 +227,8 @@ pub struct NodeConfig {
     pub log: LogSettings,
     /// The settings for exporting OpenTelemetry traces.
     pub tracing: TracingSettings,
-    /// The configured or default value of each setting in TOML syntax, by `section.key`. Secrets are redacted.
+    /// The effective value of each setting in TOML syntax, keyed by `section.key`. Defaults are included, and secrets
+    /// are redacted.
     pub given: BTreeMap<String, String>,
 }
 
@@ -327,7 +329,8 @@ impl NodeConfig {
     }
 }
 
-/// A configuration that is being assembled from the defaults, then the file, then the environment.
+/// A node configuration that is still being loaded. Defaults are applied first, then the file, then environment
+/// variables.
 pub struct Draft<'a> {
     /// The settings that have been read so far.
     pub config: NodeConfig,
@@ -339,7 +342,8 @@ pub struct Draft<'a> {
     pub api_advertise: Option<String>,
     /// The values of `node.api_tls_cert_file` and `node.api_tls_key_file`, in that order, if they were set.
     pub api_https: (Option<PathBuf>, Option<PathBuf>),
-    /// The environment variables as `(name, value)` pairs, for overrides and for resolving `key_env`.
+    /// The environment variables as `(name, value)` pairs. They override settings and supply admin keys that are
+    /// configured with `key_env`.
     pub environment: &'a [(String, String)],
     given: Vec<(&'static Setting, InputLocation)>,
 }
@@ -449,7 +453,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Returns the location of the value that takes effect for the setting `path`.
+    /// Returns where the setting `path` was last set, such as a line of the file or an environment variable, for use in
+    /// error messages.
     fn place_of(&self, path: &str) -> InputLocation {
         let last = self.given.iter().rev().find(|(setting, _)| setting.path() == path);
         last.map_or(InputLocation::File, |(_, place)| place.clone())
@@ -548,7 +553,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Rejects origins that could never match, because browsers send only the scheme, host and port.
+    /// Reports each entry of `auth.allowed_origins` that can never match a request. A browser's `Origin` header
+    /// contains only the scheme, host and port.
     fn finish_origins(&self, errors: &mut InputErrors) {
         for origin in &self.config.auth.allowed_origins {
             let host = origin.split_once("://").map(|(_, host)| host);

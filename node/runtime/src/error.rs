@@ -14,7 +14,7 @@ pub enum EngineError {
     /// The tenant does not exist.
     #[error("there is no such tenant")]
     UnknownTenant,
-    /// The shard had no leader before the deadline. The request had no effect.
+    /// The tenant's shard did not elect a leader before the request timed out. The request had no effect.
     #[error("the shard has no leader at the moment; try again")]
     NoLeader,
     /// Too many commands are queued. The request had no effect.
@@ -33,8 +33,7 @@ pub enum EngineError {
     /// An unexpected server error. Contains a description for the log.
     #[error("internal error: {0}")]
     Internal(String),
-    /// The disks of all nodes that could lead the shard are nearly full. The command had no effect, and reads still
-    /// work.
+    /// The command was rejected because every node that could lead the shard has a nearly full disk. Reads still work.
     #[error("the cluster is out of disk space; try again later")]
     DiskFull,
     /// The command uses a feature of a newer release, and the cluster's upgrade to that release has not been finalized.
@@ -43,14 +42,15 @@ pub enum EngineError {
         "this feature requires version {needs}, but the cluster is at version {on}; upgrade all nodes, then run `kaiwa cluster upgrade`"
     )]
     NotSwitchedOn {
-        /// The version of the replicated log's format that the command requires.
+        /// The Raft log format version that the command requires.
         needs: u16,
-        /// The version of the replicated log's format that the cluster has enabled.
+        /// The Raft log format version that the cluster currently uses.
         on: u16,
     },
 }
 
-/// Formats a rejection with readable dates, which the state machine cannot produce itself.
+/// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
+/// dates itself.
 fn describe(why: &Rejection) -> String {
     let date = |at_ms: Millis| written(at_ms / 1000 * 1000);
     match why {

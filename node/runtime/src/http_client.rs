@@ -1,4 +1,5 @@
-//! HTTP requests to external services, built from the URL, header and body expressions in a tenant's resources.
+//! An HTTP client for calling external services. Each request is built from URL, header and body templates in a
+//! tenant's configuration.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -18,9 +19,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// The characters to percent-encode in URLs: all except the unreserved ones (RFC 3986, section 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// The variables that contain user input and are therefore percent-encoded in URLs.
+/// The request template variables that contain user input. Their values are percent-encoded when inserted into a URL.
 const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
-/// The cap on a service's `Retry-After` header, in seconds.
+/// The longest `Retry-After` delay that is honored from an external service, in seconds.
 const RETRY_AFTER_MAX_S: u64 = 3_600;
 
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
@@ -40,7 +41,7 @@ pub fn client() -> Result<&'static Client, String> {
     HTTP.as_ref().map_err(ToString::to_string)
 }
 
-/// The variables available to a request's expressions, as `(name, value)` pairs.
+/// The variables that an HTTP request template can refer to, as `(name, value)` pairs.
 pub type TemplateVars<'a> = [(&'a str, &'a Value)];
 
 /// A compiled template for an HTTP request, whose URL, headers and body are expressions.
@@ -118,9 +119,9 @@ impl Request {
         texts.into_iter().any(|text| text.uses(name))
     }
 
-    /// Renders the request's URL with the variables in `over`, or returns `None` if the expression yields no value.
+    /// Renders the request's URL with the variables in `over`, or returns `None` if the URL expression yields no value.
     ///
-    /// User input is percent-encoded, so that it cannot redirect the request.
+    /// User input is percent-encoded to prevent it from changing the request's destination.
     ///
     /// # Errors
     /// Returns a message if the expression fails, or if the URL's path contains a `.` or `..` segment.

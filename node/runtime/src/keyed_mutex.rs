@@ -1,11 +1,11 @@
-//! Asynchronous locks that are independent for each key.
+//! An asynchronous mutex that locks individual keys. Tasks that lock different keys do not block each other.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-/// A set of async locks, one per key. A key takes memory only while it is held or awaited.
+/// A set of async locks, one per key. A key uses memory only while a task holds its lock or waits for it.
 pub struct KeyedMutex<K>(parking_lot::Mutex<BTreeMap<K, Weak<Mutex<()>>>>);
 
 impl<K: Ord> KeyedMutex<K> {

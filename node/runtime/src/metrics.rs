@@ -60,7 +60,7 @@ pub fn install() -> io::Result<()> {
     Ok(())
 }
 
-/// Creates the series that must exist from startup.
+/// Initializes the gauges and counters that must be exported as zero from startup.
 fn begin() {
     draining(false);
     outbound_pending_bytes(0);
@@ -70,7 +70,8 @@ fn begin() {
     }
 }
 
-/// Spawns a thread that periodically aggregates samples. A dedicated thread works without a Tokio runtime.
+/// Spawns a thread that periodically aggregates buffered histogram samples. It is an OS thread so that metrics work
+/// without a Tokio runtime.
 fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
     let fold = move || {
         // This may hash the whole binary, so it runs here instead of delaying startup.
@@ -98,7 +99,8 @@ pub fn render() -> String {
     text
 }
 
-/// Appends the metrics that bypass the recorder.
+/// Appends the per-message and process metrics to `text`. They are tracked separately from the global `metrics`
+/// recorder.
 fn render_custom_into(text: &mut String) {
     MESSAGES.render_into(text);
     MESSAGE_DELIVERY.render_into(text);
@@ -166,25 +168,27 @@ pub fn queue_oldest_wait_seconds(tenant: &str, queue: &str, wait: Duration) {
         .set(wait.as_secs_f64());
 }
 
-/// Sets the unused conversation capacity, in slots, of the agents who are currently eligible for a queue.
+/// Sets the gauge of spare capacity among the agents who can currently take conversations from a queue. Capacity is
+/// measured in slots, which assigned conversations occupy.
 pub fn queue_eligible_free_slots(tenant: &str, queue: &str, slots: u64) {
     gauge!("kaiwa_queue_eligible_free_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .set(slots as f64);
 }
 
-/// Sets the number of a queue's agents who have the presence `state`.
+/// Sets the gauge that counts a queue's agents with the given status, such as available or away.
 pub fn queue_agents(tenant: &str, queue: &str, state: &'static str, agents: u64) {
     gauge!("kaiwa_queue_agents", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "state" => state)
         .set(agents as f64);
 }
 
-/// Sets the conversation capacity of a queue's agents, in slots, by `state`: `free` or `used`.
+/// Sets the gauge of `free` or `used` capacity among a queue's agents. Capacity is measured in slots, which assigned
+/// conversations occupy.
 pub fn queue_slots(tenant: &str, queue: &str, state: &'static str, slots: u64) {
     gauge!("kaiwa_queue_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "state" => state)
         .set(slots as f64);
 }
 
-/// Sets the wait time of the first conversation with the given priority in a queue.
+/// Sets the gauge that shows how long a queue's next conversation of the given priority has been waiting.
 pub fn queue_longest_wait_seconds(tenant: &str, queue: &str, priority: u8, wait: Duration) {
     gauge!("kaiwa_queue_longest_wait_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "priority" => priority.to_string())
         .set(wait.as_secs_f64());
@@ -207,14 +211,16 @@ pub fn abandonment_ratio(tenant: &str, queue: &str, ratio: f64) {
     gauge!("kaiwa_abandonment_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(ratio);
 }
 
-/// Sets the accuracy of a queue's wait time estimates: the fraction of answered conversations that waited no longer
-/// than the estimated `percentile` (`50` or `90`). NaN means no data and omits the series.
+/// Sets the gauge that shows how accurate a queue's wait estimates are. `ratio` is the fraction of answered
+/// conversations whose wait was within the estimate for `percentile` (`50` or `90`). NaN means no data and omits the
+/// series.
 pub fn estimate_coverage_ratio(tenant: &str, queue: &str, percentile: &'static str, ratio: f64) {
     gauge!("kaiwa_estimate_coverage_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "percentile" => percentile)
         .set(ratio);
 }
 
-/// Sets the match score that a queue recently gained by assigning conversations in batches instead of one at a time.
+/// Sets the gauge that shows a queue's recent benefit from batch assignment. `gain` is the improvement in total match
+/// score over assigning conversations to agents one at a time.
 pub fn batch_gain(tenant: &str, queue: &str, gain: u64) {
     gauge!("kaiwa_batch_gain", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(gain as f64);
 }
@@ -253,7 +259,7 @@ pub fn request_failed(error: &EngineError) {
     }
 }
 
-/// Counts a committed bot turn, by outcome: `answered`, `handoff`, `closed` or `failed`.
+/// Counts a bot's completed turn in a conversation, by outcome: `answered`, `handoff`, `closed` or `failed`.
 pub fn bot_turn(outcome: &'static str) {
     counter!("kaiwa_bot_turns_total", "outcome" => outcome).increment(1);
 }
@@ -273,7 +279,8 @@ pub fn webhook_lag_seconds(tenant: &str, behind: Duration) {
     gauge!("kaiwa_webhook_lag_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
 }
 
-/// Counts an inbound channel message as `accepted` if `taken` is true, and otherwise as `rejected`.
+/// Counts a message received from an external channel, such as email or SMS. It is labeled `accepted` if `taken` is
+/// true, and `rejected` otherwise.
 pub fn channel_received(taken: bool) {
     let outcome = if taken { "accepted" } else { "rejected" };
     counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
@@ -396,8 +403,8 @@ pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
 
-/// Creates the pending and panic metrics for one kind of side effect, such as `bot`, so that dashboards show zero and
-/// alerts see the first panic.
+/// Initializes the metrics for one kind of background task, such as `bot`, to zero. Dashboards then show 0 instead of
+/// no data, and alerts can detect the first panic.
 pub fn register_effects(kind: &'static str) {
     effects_pending(kind, 0.0);
     counter!("kaiwa_effect_panics_total", "kind" => kind).increment(0);
@@ -449,12 +456,14 @@ pub fn connection_closed(role: &'static str, transport: &'static str, reason: &'
     gauge!("kaiwa_connections", "role" => role, "transport" => transport).decrement(1.0);
 }
 
-/// Changes the number of a listener's open TCP connections by `more`, which is negative when connections close.
+/// Adds `more` to the gauge of open TCP connections on a listening socket. Pass a negative value when connections
+/// close.
 pub fn accepted_connections(listener: &'static str, more: f64) {
     gauge!("kaiwa_accepted_connections", "listener" => listener).increment(more);
 }
 
-/// Counts a TCP connection that a listener dropped, by reason, such as `header_timeout` or `evicted`.
+/// Counts a TCP connection that the server dropped, by listening socket and reason, such as `header_timeout` or
+/// `evicted`.
 pub fn connection_dropped(listener: &'static str, reason: &'static str) {
     counter!("kaiwa_connections_dropped_total", "listener" => listener, "reason" => reason).increment(1);
 }
@@ -510,7 +519,7 @@ pub fn rate_limited(limit: &'static str) {
     counter!("kaiwa_rate_limited_total", "limit" => limit).increment(1);
 }
 
-/// Counts a frame or request that was rejected before it became a command.
+/// Counts a WebSocket frame or HTTP request that was rejected before it reached command processing, by reason.
 pub fn frame_rejected(reason: &'static str) {
     counter!("kaiwa_frames_rejected_total", "reason" => reason).increment(1);
 }
@@ -554,12 +563,13 @@ pub fn ready(ready: bool) {
     gauge!("kaiwa_ready").set(f64::from(u8::from(ready)));
 }
 
-/// Counts a storage error that terminated the node's previous run.
+/// Increments the storage error counter to report that a storage failure terminated the node's previous run. Called at
+/// startup.
 pub fn storage_had_failed() {
     counter!("kaiwa_storage_errors_total", "op" => "previous_run", "kind" => "other error").increment(1);
 }
 
-/// Sets the gauge that shows whether the node is draining.
+/// Sets the gauge that shows whether the node is moving its work and clients to other nodes before it stops.
 pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }

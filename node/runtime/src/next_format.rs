@@ -19,10 +19,12 @@ use cluster::state_machine::{Applied, Batch, SnapshotWriter, StateMachine, Valid
 use cluster::version::Versions;
 use routing::command::VERSION;
 
-/// The first byte of a command in the next format. It is neither a log codec schema nor a `MetadataCommand` variant.
+/// The byte that prefixes commands in the simulated future log format. It is not a valid log codec schema or
+/// `MetadataCommand` tag, so the current build cannot decode them.
 const MARKER: u8 = 250;
 
-/// Returns the log format version from which this process writes the test-only next format, or `None` if it never does.
+/// Returns the log format version that activates the simulated future format, or `None` unless a test has enabled the
+/// simulation.
 fn since() -> Option<u16> {
     fail::fail_point!("format::next_build", |_| Some(VERSION + 1));
     fail::fail_point!("format::unversioned_change", |_| Some(VERSION));
@@ -35,8 +37,10 @@ pub fn supported_versions() -> Versions {
     Versions::up_to(since().unwrap_or(VERSION))
 }
 
-/// Converts an encoded command to the test-only next log format, if this process simulates a build that uses it. The
-/// closure `on` must return the format version that the cluster has enabled.
+/// Converts a command to the simulated future log format that upgrade tests use. Returns it unchanged unless that
+/// format is active.
+///
+/// The closure `on` must return the format version that the cluster has enabled.
 pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
     match since() {
         Some(since) if on() >= since => [&[MARKER], &command[..]].concat().into(),
@@ -44,8 +48,8 @@ pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
     }
 }
 
-/// Wraps a state machine so that it decodes the test-only next log format, if this process simulates a build that uses
-/// it.
+/// Wraps a state machine so that it can decode the simulated future log format that upgrade tests use. Outside those
+/// tests, returns `inner` unchanged.
 pub fn wrap(inner: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
     match since() {
         Some(since) => Box::new(NextFormat { inner, since }),

@@ -195,7 +195,7 @@ impl IntoResponse for Problem {
 }
 
 impl FromIterator<ValidationError> for Problem {
-    /// Creates a 422 error that lists the validation errors and takes its code and message from the first.
+    /// Combines validation errors into one 422 error that lists them. Its code and message come from the first error.
     fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
         let mut problem: Option<Self> = None;
         for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {

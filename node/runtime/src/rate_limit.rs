@@ -9,7 +9,7 @@ use routing::command::Principal;
 use routing::ids::TenantId;
 use tokio::time::Instant;
 
-/// The minimum number of buckets at which idle ones are pruned.
+/// The rate limiter does not prune idle callers' token buckets until it holds at least this many.
 const PRUNE_THRESHOLD: usize = 1_024;
 
 /// A token bucket rate limiter with one bucket per caller. Clones share the buckets.

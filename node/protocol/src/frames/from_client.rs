@@ -44,7 +44,8 @@ pub struct BadFrame {
     pub detail: String,
 }
 
-/// A frame that a client sends to a node. Frames with a `number` are commands, which are idempotent.
+/// A WebSocket message from a client to a node. Frames with a `number` field are commands, which run only once even if
+/// they are resent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientFrame {
@@ -53,14 +54,16 @@ pub enum ClientFrame {
         /// The JWT that authenticates the client. It may be omitted if it was sent in `Sec-WebSocket-Protocol`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<String>,
-        /// A random client ID below 2^53 that stays the same across reconnects. It forms each command's idempotency key
-        /// together with `number`.
+        /// A random number below 2^53 that identifies this client and stays the same across reconnects. The node
+        /// combines it with each command's `number` to detect retries.
         instance: u64,
-        /// The last sequence numbers that the client received, from which delivery resumes after a reconnect.
+        /// The last sequence numbers that the client received before it reconnected. The node sends everything after
+        /// them.
         #[serde(default)]
         resume: Resume,
     },
-    /// Starts a conversation as a customer. The connection follows the conversation once the command is acknowledged.
+    /// Starts a conversation as a customer. Once the command is acknowledged, the client is subscribed to the
+    /// conversation's updates.
     Start {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
@@ -101,7 +104,8 @@ pub enum ClientFrame {
         conversation: ConversationId,
         /// The text of the message.
         body: Text,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
@@ -144,7 +148,8 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation to close.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// The disposition code that records the conversation's result.
@@ -160,17 +165,19 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation to reopen.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
-    /// Pauses a conversation that is assigned to the agent.
+    /// Sets a conversation aside. It stays assigned to the agent but no longer counts toward their capacity.
     Pause {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
         /// The conversation to pause.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
@@ -180,7 +187,8 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation to resume.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
@@ -190,7 +198,8 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation to transfer.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// The queue or agent that receives the conversation.
@@ -202,7 +211,7 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation that was offered.
         conversation: ConversationId,
-        /// The epoch that identifies the offer, from the `offered` frame.
+        /// The number that identifies the offer, copied from the `offered` frame.
         epoch: Epoch,
     },
     /// Declines an offer, so that the conversation can go to another agent.
@@ -211,13 +220,13 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation that was offered.
         conversation: ConversationId,
-        /// The epoch that identifies the offer, from the `offered` frame.
+        /// The number that identifies the offer, copied from the `offered` frame.
         epoch: Epoch,
         /// The agent's reason for declining, which may be empty.
         #[serde(default)]
         reason: String,
     },
-    /// Signs the agent in with an initial presence.
+    /// Signs the agent in and sets their initial status, such as available or away.
     SignIn {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
@@ -243,7 +252,7 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
-        /// The epoch that identifies the assignment, from the `wrap_up` frame.
+        /// The number that identifies the agent's assignment, copied from the `wrap_up` frame.
         epoch: Epoch,
         /// The disposition code that records the conversation's result.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -255,25 +264,26 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
-        /// The epoch that identifies the assignment, from the `wrap_up` frame.
+        /// The number that identifies the agent's assignment, copied from the `wrap_up` frame.
         epoch: Epoch,
         /// The additional wrap-up time, in milliseconds.
         by_ms: u64,
     },
-    /// Self-assigns a specific waiting conversation to the agent.
+    /// Assigns a specific waiting conversation to the agent who sends this command.
     Pull {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
-        /// The waiting conversation to self-assign.
+        /// The waiting conversation that the agent wants to take.
         conversation: ConversationId,
     },
-    /// Invites another agent to consult or to join a conference.
+    /// Invites another agent to join a conversation, either to give private advice or to chat with the customer.
     Invite {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
         /// The conversation to which the agent is invited.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// The agent to invite.
@@ -306,25 +316,28 @@ pub enum ClientFrame {
         /// The conversation to leave.
         conversation: ConversationId,
     },
-    /// Removes a participant or cancels their invitation. The assignee sends this command.
+    /// Removes an agent or supervisor who joined the conversation, or cancels a pending invitation. Sent by the
+    /// assigned agent.
     Remove {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
         /// The conversation from which the participant is removed.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// The participant or invited agent to remove.
         agent: AgentId,
     },
-    /// Completes a warm transfer by making a participant the assignee.
+    /// Hands the conversation over to an agent who has already joined it. This is the last step of a warm transfer.
     CompleteTransfer {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
         /// The conversation to transfer.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// The participant who becomes the assignee.
@@ -345,7 +358,8 @@ pub enum ClientFrame {
         number: u64,
         /// The conversation to snooze.
         conversation: ConversationId,
-        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
+        /// The number that identifies the agent's assignment. The command fails if it is outdated. Defaults to the
+        /// latest value known to the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
         /// When the snooze ends.
@@ -393,12 +407,13 @@ pub enum ClientFrame {
     Ping {},
     /// Responds to the node's `ping` frame.
     ///
-    /// A client opts in to `ping` frames by sending one `pong` after `welcome`. WebSocket-level pongs then no longer
-    /// count as activity. Web pages need this because browsers answer WebSocket-level pings even for frozen pages.
+    /// A client opts in to JSON heartbeats by sending one `pong` after `welcome`. From then on, WebSocket pong control
+    /// frames no longer keep the connection open. Web pages need this because browsers send those control frames even
+    /// when a page is frozen.
     Pong {},
 }
 
-/// The last sequence numbers that a client received, from which delivery resumes after it reconnects.
+/// The last sequence numbers that a client received before it reconnected. The node sends everything after them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
@@ -414,12 +429,14 @@ pub struct Resume {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Target {
-    /// A queue. The conversation keeps its original arrival time.
+    /// Transfers the conversation to a queue. It keeps its original arrival time, so the customer does not start over
+    /// at the back.
     Queue {
         /// The ID of the destination queue.
         queue: QueueId,
     },
-    /// A specific agent. The conversation is reserved for that agent for `wait_ms` and then returns to its queue.
+    /// Transfers the conversation to a specific agent. If the agent does not take it within `wait_ms`, it returns to
+    /// its queue.
     Agent {
         /// The ID of the destination agent.
         agent: AgentId,
@@ -443,7 +460,7 @@ pub enum RequestedPresence {
         #[schema(min_length = 1, max_length = 64)]
         reason: String,
     },
-    /// The agent finishes their assigned conversations and then becomes away.
+    /// The agent receives no new conversations. Their status changes to away once they finish their current ones.
     Draining,
 }
 

@@ -16,12 +16,13 @@ use super::{Conversation, Party, TargetId, TranscriptEntry, VERSION, Waiting};
 pub enum ServerFrame {
     /// The response to a successful `hello`.
     Welcome(Welcome),
-    /// A transcript entry of a followed conversation. Entries arrive exactly once and in order, even across reconnects.
+    /// A transcript entry of a conversation that the client subscribes to. Entries arrive exactly once and in order,
+    /// even across reconnects.
     Entry(TranscriptEntry),
-    /// The current state of a followed conversation.
+    /// The current state of a conversation that the client subscribes to.
     Conversation(Conversation),
-    /// The queue position and estimated wait of a followed conversation. It is updated periodically while the
-    /// conversation waits.
+    /// The queue position and estimated wait of a conversation that the client subscribes to. It is updated
+    /// periodically during the wait.
     Waiting {
         /// The conversation that is waiting in a queue.
         conversation: ConversationId,
@@ -29,21 +30,22 @@ pub enum ServerFrame {
         #[serde(flatten)]
         waiting: Waiting,
     },
-    /// The client lost access to a followed conversation and receives no further updates for it.
+    /// The client's subscription to a conversation ended because the user lost access to it. No further updates are
+    /// sent.
     FollowingEnded {
         /// The conversation that the client can no longer see.
         conversation: ConversationId,
     },
-    /// A party's read cursor advanced in a followed conversation.
+    /// A read receipt: a customer or staff member has read a conversation's transcript up to `seq`.
     Read {
         /// The conversation that was read.
         conversation: ConversationId,
-        /// The party whose read cursor advanced.
+        /// The customer or staff member who read the entries.
         reader: Party,
         /// The sequence number of the last entry that the party has read.
         seq: Seq,
     },
-    /// A party started or stopped typing in a followed conversation.
+    /// A customer or staff member started or stopped typing in a conversation that the client subscribes to.
     Typing {
         /// The conversation in which the party is typing.
         conversation: ConversationId,
@@ -59,7 +61,8 @@ pub enum ServerFrame {
         /// The opaque signaling payload, up to 16 KiB.
         signal: String,
     },
-    /// A batch of the agent's conversations, sent ahead of a `snapshot` frame whose content is too large for one frame.
+    /// A batch of the agent's conversations. When the agent's state is too large for one `snapshot` frame, these
+    /// batches are sent before it.
     SnapshotPart {
         /// Some of the agent's conversations. The client combines them with the conversations in the next `snapshot`
         /// frame.
@@ -95,7 +98,7 @@ pub enum ServerFrame {
         /// The ID of the conversation's customer.
         customer: String,
     },
-    /// An offer to the agent is no longer open.
+    /// A conversation that was offered to the agent can no longer be accepted. `outcome` gives the reason.
     OfferEnded {
         /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
@@ -103,7 +106,7 @@ pub enum ServerFrame {
         at_ms: Millis,
         /// The conversation that was offered.
         conversation: ConversationId,
-        /// The epoch that identifies the ended offer.
+        /// The number that identifies the offer, as sent in the `offered` frame.
         epoch: Epoch,
         /// The reason why the offer ended.
         outcome: OfferOutcome,
@@ -133,12 +136,12 @@ pub enum ServerFrame {
         at_ms: Millis,
         /// The conversation that was unassigned.
         conversation: ConversationId,
-        /// The epoch that identifies the ended assignment.
+        /// The number that identifies the assignment, as sent in the `assigned` frame.
         epoch: Epoch,
         /// The reason why the assignment ended.
         reason: UnassignReason,
     },
-    /// The agent's wrap-up (after-conversation work) started or has a new deadline.
+    /// The agent's wrap-up (after-conversation work) started, or its deadline changed.
     WrapUp {
         /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
@@ -146,7 +149,7 @@ pub enum ServerFrame {
         at_ms: Millis,
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
-        /// The epoch to include in `finish_wrap_up` or `extend_wrap_up`.
+        /// The number that identifies the assignment. The agent includes it in `finish_wrap_up` or `extend_wrap_up`.
         epoch: Epoch,
         /// When the wrap-up ends automatically, in milliseconds since the Unix epoch.
         deadline_ms: Millis,
@@ -159,7 +162,7 @@ pub enum ServerFrame {
         at_ms: Millis,
         /// The conversation whose wrap-up ended.
         conversation: ConversationId,
-        /// The epoch that identifies the assignment that was wrapped up.
+        /// The number that identifies the assignment, as sent in the `wrap_up` frame.
         epoch: Epoch,
     },
     /// The agent's presence changed.
@@ -186,7 +189,7 @@ pub enum ServerFrame {
         /// When the invitation expires, in milliseconds since the Unix epoch.
         deadline_ms: Millis,
     },
-    /// An invitation to the agent is no longer open.
+    /// The agent's invitation to join a conversation is no longer pending.
     InvitationEnded {
         /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
@@ -242,7 +245,7 @@ pub enum ServerFrame {
         #[serde(flatten)]
         targets: Targets,
     },
-    /// The node is draining, so the client should reconnect to another node.
+    /// The node is about to shut down, so the client should reconnect to another node.
     Drain {
         /// The URL of the node to reconnect to. If absent, the client chooses another node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -274,7 +277,8 @@ pub enum ServerFrame {
 pub struct Welcome {
     /// The ID of the node that accepted the connection.
     pub node: u64,
-    /// The public URLs of the cluster's nodes that are not draining, in no particular order.
+    /// The public URLs of the nodes that the client can reconnect to, in no particular order. Nodes that are shutting
+    /// down are excluded.
     pub nodes: Vec<String>,
     /// The authenticated role: `customer`, `agent` or `supervisor`.
     pub role: String,
@@ -286,9 +290,11 @@ pub struct Welcome {
     pub at_ms: Millis,
     /// When the token expires and the node closes the connection, in milliseconds since the Unix epoch.
     pub expires_at_ms: Millis,
-    /// The idle time in milliseconds after which the node sends a `ping` frame to a client that opted in by sending
-    /// `pong`. A client that stays idle for three times this long is disconnected. 0 means that the node does not
-    /// support `ping` frames.
+    /// How long a client can be silent before the node sends a `ping` frame, in milliseconds. After three times this
+    /// long, the client is disconnected.
+    ///
+    /// This applies only to clients that opted in by sending `pong`. A value of 0 means that the node does not send
+    /// `ping` frames.
     #[serde(default)]
     pub ping_ms: u64,
 }
@@ -304,10 +310,10 @@ pub struct Ack {
     /// The sequence number of the transcript entry that the command created, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seq: Option<Seq>,
-    /// The epoch of the offer or assignment that the command created or confirmed, if any.
+    /// The number that identifies the offer or assignment that the command created or confirmed, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Epoch>,
-    /// The command's timestamp in the log, in milliseconds since the Unix epoch.
+    /// When the command was recorded in the replicated log, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
     /// Whether the command was a retry, in which case this acknowledgment repeats the original result.
     #[serde(default)]

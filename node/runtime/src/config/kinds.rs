@@ -1,4 +1,4 @@
-//! The value types of settings, with their parsing, validation and display.
+//! The value types of configuration settings, and how each is parsed, validated and displayed.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -541,7 +541,8 @@ pub const SETTINGS: &[Setting] = &[
     },
 ];
 
-/// Returns a configuration of placeholder values, to which the defaults in [`SETTINGS`] are then applied.
+/// Returns a configuration filled with placeholders. Loading starts from it and first applies the defaults in
+/// [`SETTINGS`].
 pub fn blank() -> NodeConfig {
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
     NodeConfig {

@@ -1,7 +1,7 @@
-//! Static atomic counters and histograms for the metrics that every message updates.
+//! Lock-free counters and histograms for the metrics that are updated for every chat message.
 //!
-//! The general recorder buffers each histogram sample and looks up counters by label. At tens of thousands of messages
-//! per second, that costs as much as sending them.
+//! The global `metrics` recorder buffers each histogram sample and looks up counters by label. At tens of thousands of
+//! messages per second, that would cost as much as sending the messages.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,7 +54,7 @@ impl AtomicHistogram {
     }
 }
 
-/// A lock-free counter with two labels, which have `A` and `B` fixed values respectively.
+/// A lock-free counter with two labels. The first label has `A` possible values and the second has `B`.
 pub struct AtomicCounterVec<const A: usize, const B: usize> {
     name: &'static str,
     labels: [&'static str; 2],
@@ -78,7 +78,8 @@ impl<const A: usize, const B: usize> AtomicCounterVec<A, B> {
         }
     }
 
-    /// Increments the series with the given label values. An unknown value is counted as the label's last value.
+    /// Increments the counter for the given pair of label values. An unrecognized value is counted under the last value
+    /// declared for that label.
     pub fn increment(&self, first: &str, second: &str) {
         let at = |words: &[&str], word| words.iter().position(|known| *known == word).unwrap_or(words.len() - 1);
         self.counts[at(&self.words.0, first)][at(&self.words.1, second)].fetch_add(1, Ordering::Relaxed);

@@ -18,11 +18,11 @@ use super::table::{Kind, METRICS};
 /// The time without an update after which a series is removed. It is three times the longest reporting interval.
 pub(super) const SERIES_TTL: Duration = Duration::from_secs(30);
 
-/// The set of expiring gauge series. Clones share it.
+/// A registry of gauges that are removed when they are no longer updated. Clones share the same gauges.
 #[derive(Clone, Default)]
 pub(super) struct ExpiringGauges(Arc<Mutex<BTreeMap<Key, Arc<Series>>>>);
 
-/// A series' value and the time of its last update. NaN means that there is no data.
+/// The current value of one expiring gauge, and when it was last updated. NaN means that there is no data.
 struct Series(Mutex<(f64, Instant)>);
 
 impl Series {

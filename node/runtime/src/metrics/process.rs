@@ -1,10 +1,11 @@
 //! The standard `process_*` metrics, collected at each scrape.
 //!
-//! They bypass the recorder. Its counters are integers, so `metrics_process::Collector` would truncate CPU time to whole seconds.
+//! They are rendered directly instead of through `metrics_process::Collector`. That collector uses integer counters,
+//! which would truncate CPU time to whole seconds.
 
 use std::fmt::Write;
 
-/// Appends the metrics that this platform provides, in Prometheus' text format.
+/// Appends the `process_*` metrics available on this platform to `text`, in the Prometheus text format.
 pub fn render_into(text: &mut String) {
     let process = metrics_process::collector::collect();
     if let Some(seconds) = process.cpu_seconds_total {

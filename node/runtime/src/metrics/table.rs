@@ -436,10 +436,10 @@ pub const METRICS: &[Metric] = &[
     ),
 ];
 
-/// The counter series that are created at zero on startup, as `(name, labels)` pairs.
+/// The counters that are initialized to zero at startup, as `(name, labels)` pairs.
 ///
-/// They count rare events. An alert on a counter's increase detects the first event only if the zero was scraped before
-/// it.
+/// They count rare events. Prometheus must scrape a zero first, or an alert on the counter's increase misses the first
+/// event.
 pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
     ("kaiwa_reassignments_total", &[("reason", "no_reply")]),

@@ -215,7 +215,8 @@ fn every_metric_in_the_sources_is_in_the_table() {
     );
 }
 
-/// An unused recording function means that a documented metric is never exported.
+/// Checks that every public function in `metrics.rs` is called outside tests. Otherwise, a documented metric would
+/// never be exported.
 #[test]
 fn every_recording_function_is_used() {
     fn all(dir: &Path, text: &mut String) {
@@ -250,7 +251,9 @@ fn initial_counters_are_declared_as_counters() {
     }
 }
 
-/// Set `KAIWA_METRICS_TO=file` to save the rendered metrics for `promtool check metrics < file`.
+/// Checks that the rendered metrics end with a newline, as the Prometheus text format requires.
+///
+/// Set `KAIWA_METRICS_TO=file` to save the output for `promtool check metrics < file`.
 #[test]
 fn rendered_metrics_end_with_a_newline() {
     let text = rendered();
@@ -300,7 +303,8 @@ fn alerts_name_metrics_that_exist_and_have_runbooks() {
     }
 }
 
-/// An alert on `le="0.01"` never fires unless the histogram has a bucket with that bound.
+/// Checks that every histogram bucket used by an alert or dashboard exists. For example, an alert on `le="0.01"` never
+/// fires unless the histogram has that bound.
 #[test]
 fn alerts_and_dashboards_use_existing_buckets() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ops");

@@ -17,7 +17,8 @@ enum Retry {
     No,
 }
 
-/// Each code with its HTTP statuses, retry advice and meaning, in alphabetical order. WebSocket-only codes have no status.
+/// Every API error code as `(code, HTTP statuses, retry advice, description)`, in alphabetical order. WebSocket-only
+/// codes have no status.
 #[rustfmt::skip]
 const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("address_in_use", &[409], No, "The recipient's address belongs to another contact."),
@@ -187,7 +188,7 @@ The Retry column says whether repeating the same request can succeed:
 |---|---|---|---|
 ";
 
-/// The constructors of `Problem` that take a code, with the status that each sets.
+/// The names of the `Problem` constructors that take an error code, each with the HTTP status that it sets.
 const CONSTRUCTORS: [(&str, u16); 5] = [
     ("bad_request", 400),
     ("unauthenticated", 401),
@@ -196,7 +197,8 @@ const CONSTRUCTORS: [(&str, u16); 5] = [
     ("unprocessable", 422),
 ];
 
-/// Paths where a code reaches a `Problem` through a variable, each with a pattern that captures those codes.
+/// Extra search patterns for finding error codes in the source, as `(path prefix, regex)` pairs. They match codes that
+/// are not passed to `Problem` as literals.
 const INDIRECT_CODES: &[(&str, &str)] = &[
     ("routing/src/rejection.rs", r#"=> "([a-z_]+)""#),
     ("node/api/src/customers.rs", r#"\(\(\s*"([a-z_]+)","#),
@@ -244,7 +246,7 @@ fn sources() -> BTreeMap<String, String> {
     sources
 }
 
-/// Returns the status whose constant in [`StatusCode`] has this name.
+/// Returns the numeric HTTP status for the name of a [`StatusCode`] constant, such as 404 for `NOT_FOUND`.
 fn status_named(name: &str) -> u16 {
     let has_name = |status: &u16| {
         let reason = StatusCode::from_u16(*status).unwrap().canonical_reason();
@@ -255,7 +257,7 @@ fn status_named(name: &str) -> u16 {
         .unwrap_or_else(|| panic!("unknown status {name}"))
 }
 
-/// Returns the codes in the source, each with the HTTP statuses that are written next to it.
+/// Scans the source code for API error codes. Returns each code with the HTTP statuses that it is used with.
 fn codes_in_source() -> BTreeMap<String, BTreeSet<u16>> {
     let with_status = Regex::new(r#"StatusCode::([A-Z_]+),\s*"([a-z_]+)""#).unwrap();
     let with_constructor = Regex::new(r#"Problem::(\w+)\(\s*"([a-z_]+)""#).unwrap();

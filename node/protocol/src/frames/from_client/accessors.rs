@@ -48,8 +48,8 @@ impl ClientFrame {
         }
     }
 
-    /// Returns the conversation and a mutable reference to the optional assignment epoch, so that a missing epoch can
-    /// be filled in. Returns `None` for frames without an optional epoch.
+    /// Returns the frame's conversation ID and a mutable reference to its `epoch` field, so that the caller can supply
+    /// a default. Returns `None` unless the frame type has an optional `epoch`.
     pub fn owners_epoch_mut(&mut self) -> Option<(ConversationId, &mut Option<Epoch>)> {
         match self {
             Self::Message {

@@ -1,7 +1,7 @@
 //! Handwritten serialization of the two most frequent frames: a message's acknowledgment and its transcript entry.
 //!
-//! The output is identical to that of `serde_json`, whose escaping of every key and string took a fifth of the total
-//! cost of a message.
+//! The output is identical to that of `serde_json`, but is faster to produce. With `serde_json`, escaping every key and
+//! string accounted for a fifth of the cost of handling a message.
 
 use routing::ids::IdBuffer;
 

@@ -26,7 +26,7 @@ use crate::feed::FeedCount;
 use crate::ids::Millis;
 use crate::limits;
 
-/// The separator between the hashed part of a line and its hash.
+/// The text in an audit record's JSON line that separates the hashed content from the hash value.
 const BEFORE_HASH: &str = ",\"hash\":\"";
 
 /// The head of an audit log's hash chain: the record count and the hash of the last record.
@@ -36,7 +36,8 @@ pub(crate) struct AuditChain {
     hash: [u8; 32],
 }
 
-/// An audited action: a stable action name and its fields, in output order.
+/// An action to record in the audit log. It has a stable name, such as `put_queue`, and fields in the order they are
+/// written.
 pub(crate) struct AuditAction<'a> {
     did: &'a str,
     to: Vec<(&'static str, Value)>,
@@ -57,7 +58,8 @@ impl<'a> AuditAction<'a> {
     }
 }
 
-/// Returns the actions to record for a command, given the events that it emitted. Most commands are not audited.
+/// Returns the actions to write to the audit log for a command, given the events that it emitted (`told`). Most
+/// commands are not audited.
 pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction<'a>> {
     let deed = match command {
         Command::PutTenant { name } => AuditAction::new("put_tenant").to("name", name),
@@ -137,8 +139,8 @@ fn changed(change: &Override) -> &'static str {
     }
 }
 
-/// Returns the `by` field of a record, in the format that the API uses for principals. It is `null` if the command has
-/// no principal.
+/// Returns the `by` field of an audit record, which names who sent the command, such as `admin root`. It is `null` if
+/// the sender is not known.
 fn actor_json(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
@@ -267,13 +269,13 @@ impl AuditVerifier {
         Ok(())
     }
 
-    /// Returns the numbers of the first and last records read, or `(0, 0)` if none were read.
+    /// Returns the sequence numbers of the first and last audit records read, or `(0, 0)` if none were read.
     pub fn numbers(&self) -> (u64, u64) {
         (self.first, self.last)
     }
 
-    /// Returns the hash of the last verified record, in hexadecimal. Save it to check later that the log was not
-    /// rewritten up to that record.
+    /// Returns the hash of the last verified audit record, in hexadecimal. Compare it with a later export to detect
+    /// changes to this record or any earlier one.
     pub fn hash(&self) -> &str {
         &self.hash
     }
@@ -285,7 +287,7 @@ mod tests {
     use crate::command::COMMAND_SCHEMA;
     use crate::ids::{ConversationId, TenantId};
 
-    /// A name that needs escaping and contains the hash separator.
+    /// A tenant name that needs JSON escaping and imitates the `hash` field of an audit record.
     const NAME: &str = "\"Wörter\",\"hash\":\"\n";
 
     fn log(names: &[&str]) -> Vec<String> {
@@ -316,7 +318,8 @@ mod tests {
         Ok(verifier.numbers())
     }
 
-    /// Old exports must remain verifiable, so the record format must never change.
+    /// Checks the exact text and hash of an audit record. The format must never change, because old exports must remain
+    /// verifiable.
     #[test]
     fn record_format_is_stable() {
         let before = "0".repeat(64);

@@ -17,8 +17,8 @@ pub const ACCOUNT_KIND: &str = "channel";
 /// conversation, unless it replies to an existing thread.
 pub const SUBJECT: &str = "subject";
 
-/// The conversation attribute that marks the latest inbound message as automated, such as an out-of-office reply. Its
-/// value is the reason for that classification, or `false`.
+/// The conversation attribute that marks the latest inbound message as automated, such as an out-of-office reply. It
+/// holds the reason why the message is considered automated, or `false` if it is not.
 pub const AUTOMATIC: &str = "automatic";
 
 /// The conversation attribute that holds the email address that a web chat customer provided.
@@ -27,14 +27,14 @@ pub const EMAIL: &str = "email";
 /// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";
 
-/// The read-only conversation attribute that holds the name of the voice line that a call uses.
+/// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
-/// The conversation attribute that marks a chat whose customer and assignee are in a call. Its value is the epoch that
-/// identifies the assignment, so the mark no longer applies after a transfer.
+/// The conversation attribute that is set while a chat's customer and assignee are in a call. It holds the epoch
+/// (sequence number) of the assignment, so it stops applying after a transfer.
 pub const IN_CALL: &str = "staff.in_call";
 
-/// A customer's or external participant's address, together with the channel account that is used to reach it.
+/// The address of a customer or third party, such as an email address, and the channel account used to send to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChannelAddress {
     /// The name of the channel account, which is a resource of kind `channel`.
@@ -48,16 +48,17 @@ pub struct ChannelAddress {
 pub enum DeliveryState<'a> {
     /// The entry must still be sent to this address.
     Unsent(&'a ChannelAddress),
-    /// The entry must not be sent, because the provider already accepted it, delivery failed, or it is not meant for
-    /// the customer.
+    /// The entry must not be sent. Either the channel provider already accepted it, its delivery failed, or it is not
+    /// meant for the customer.
     Settled,
     /// The entry was written in a web chat, so its delivery is not tracked.
     Untracked,
 }
 
-/// A conversation that staff start with a customer who is reached through a channel account.
+/// A request from staff to start a conversation with a customer through a channel account, such as a mailbox.
 ///
-/// It is queued like any other conversation. The queue's greeting and offline message are left out, because the customer has not written.
+/// The conversation is queued like any other. The queue's greeting and offline message are not sent, because the
+/// customer has not written yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutboundStart {
     /// The account and address that messages are sent to. The account must exist.

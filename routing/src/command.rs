@@ -24,20 +24,21 @@ pub use crate::payload::{Body, Principal, Schedule, ScheduleUntil, Value};
 
 mod timer;
 
-/// The schema number of the binary encoding of [`Envelope`]. The state rejects envelopes with any other number.
+/// The version number of the binary encoding of [`Envelope`]. An envelope with any other number is rejected.
 pub const COMMAND_SCHEMA: u16 = 2;
 
-/// Identifies everything that a build stores or sends to its peers: commands and their effects, snapshots, rows and frames.
+/// The version of all data that a build stores or sends to other nodes: commands and their effects, snapshots, rows and
+/// frames.
 ///
-/// Builds with different formats refuse each other's data directories, backups and connections. Until the first release, increment
-/// this for every change of the format. The tests in `node/tests/frozen_format.rs` and `routing/tests/scripts.rs` fail until you do.
-/// Builds from before this identifier count as format 1.
+/// Builds with different formats refuse each other's data directories, backups and connections. Until the first
+/// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
+/// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
 pub const FORMAT: u16 = 3;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
-/// A version extends [`FORMAT`] compatibly, so that a cluster can be upgraded node by node. To add one, take the next
-/// number and return it from [`Command::since`] for every command that needs it.
+/// Each version is a backward-compatible extension of [`FORMAT`], which lets a cluster be upgraded one node at a time.
+/// To add a version, increment this number and return it from [`Command::since`] for every command that needs it.
 pub const VERSION: u16 = 1;
 
 /// The name prefix of conversation attributes that come from the customer's signed token instead of from the request.
@@ -52,7 +53,8 @@ pub struct Envelope {
     pub schema: u16,
     /// The tenant that the command applies to.
     pub tenant: TenantId,
-    /// The key that makes it safe to retry the command on any node. Commands without a key are not deduplicated.
+    /// The idempotency key, which makes it safe to retry the command on any node. Commands without a key are not
+    /// deduplicated.
     pub key: Option<IdempotencyKey>,
     /// The command to apply.
     pub command: Command,
@@ -64,7 +66,7 @@ pub struct Envelope {
 pub struct IdempotencyKey {
     /// The customer, agent or administrator who sent the command.
     pub principal: Principal,
-    /// Distinguishes clients of the same principal, such as two browser tabs.
+    /// A number that distinguishes the clients of one user, such as two browser tabs.
     pub instance: u64,
     /// The command's sequence number. The client increments it for each new command and reuses it for a retry.
     pub number: u64,
@@ -76,7 +78,7 @@ pub struct IdempotencyKey {
 pub enum Override {
     /// Sets the conversation's priority, from 0 (lowest) to 9 (highest).
     Priority(u8),
-    /// Moves a waiting conversation to the front of its queue, ahead of all priorities.
+    /// Moves a waiting conversation to the front of its queue, ahead of conversations of any priority.
     Expedite,
     /// Moves a waiting conversation to another queue. It keeps its accumulated wait time.
     Move(QueueId),
@@ -89,12 +91,12 @@ pub enum Override {
     },
 }
 
-/// The destination of a cold transfer.
+/// The destination of a cold transfer, which hands off a conversation without waiting for the recipient to accept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferTarget {
-    /// Transfers to a specific agent. If that agent does not take the conversation in time, any agent of its current
-    /// queue can.
+    /// Transfers the conversation to a specific agent. If they do not take it in time, it becomes available to any
+    /// agent in its current queue.
     Agent {
         /// The agent who should receive the conversation.
         agent: AgentId,
@@ -124,8 +126,8 @@ pub struct Explanation {
     pub policy_version: u64,
     /// The number of queue members that were considered.
     pub considered: u32,
-    /// The checks that ruled agents out, as (predicate, number of agents). Predicates include `presence`,
-    /// `skill:billing`, `capacity`, `excluded` and `preference`.
+    /// The eligibility checks that ruled agents out, as (name of the check, number of agents). Names include
+    /// `presence`, `skill:billing`, `capacity`, `excluded` and `preference`.
     pub removed: Vec<(String, u32)>,
     /// The top candidates as (agent, score), best first. A higher score is better.
     pub best: Vec<(AgentId, i64)>,
@@ -133,10 +135,11 @@ pub struct Explanation {
     pub tie_break: String,
     /// The wait time that was estimated when the conversation was queued, if any.
     pub estimate: Option<WaitEstimate>,
-    /// The number of conversations that were matched together in one batch, or 0 if this one was matched alone.
+    /// The number of conversations that were matched to agents together in one batch, or 0 if this conversation was
+    /// matched alone.
     pub batch: u8,
-    /// This decision's share of the extra match score gained by matching conversations as a batch instead of one at a
-    /// time. The shares of a batch add up to its total gain.
+    /// This routing decision's share of the batch gain. The gain is how much the total match score improved by matching
+    /// several conversations together instead of one at a time. The shares of a batch add up to its gain.
     pub batch_gain: u32,
 }
 
@@ -224,15 +227,17 @@ pub enum Command {
     PutRules {
         /// The new routing rules, in evaluation order.
         rules: Vec<Rule>,
-        /// The classification of conversations that match no rule, if any.
+        /// The queues, priority and skills for conversations that match no routing rule, or `None` if there is no
+        /// fallback.
         fallback: Option<Classification>,
     },
 
     // ---- conversations
     /// Starts a conversation and places it in the first candidate queue that admits it.
     ///
-    /// If a customer sends the command and already has as many open conversations on the channel as the tenant allows,
-    /// their newest one is continued instead. The receipt identifies the conversation that was used.
+    /// A tenant limits how many open conversations a customer may have per channel. If a customer at that limit sends
+    /// this command, their newest conversation is continued instead. The receipt identifies the conversation that was
+    /// used.
     StartConversation {
         /// The ID for the new conversation. It must not be in use.
         conversation: ConversationId,
@@ -258,7 +263,7 @@ pub enum Command {
     PostMessage {
         /// The conversation to post the message in.
         conversation: ConversationId,
-        /// The sender of the message. An assignee must give the current epoch.
+        /// The sender of the message. If it is the assignee, they must supply the epoch of their current assignment.
         author: Author,
         /// The text and media type of the message.
         body: Body,
@@ -272,11 +277,11 @@ pub enum Command {
         /// The text and media type of the note.
         body: Body,
     },
-    /// Advances a read cursor in a conversation's transcript. A cursor never moves backward.
+    /// Records how far a party has read a conversation's transcript. The read position never moves backward.
     MarkRead {
         /// The conversation that was read.
         conversation: ConversationId,
-        /// The party whose cursor advances.
+        /// The party who has read the transcript.
         reader: Reader,
         /// The sequence number of the last entry that was read.
         seq: Seq,
@@ -315,12 +320,12 @@ pub enum Command {
         by: Author,
         /// The disposition (wrap-up code) to record, if any.
         disposition: Option<String>,
-        /// Whether the customer's issue was resolved, for first contact resolution. `None` infers it from whether an
-        /// agent replied.
+        /// Whether the customer's issue was resolved, which feeds the first contact resolution metric. If `None`, it is
+        /// inferred from whether an agent replied.
         resolved: Option<bool>,
     },
-    /// Reopens a closed conversation within its queue's reopening window. It is queued again and briefly reserved for
-    /// its last agent.
+    /// Reopens a recently closed conversation, within the time limit that its queue sets. The conversation is queued
+    /// again and briefly reserved for its last agent.
     Reopen {
         /// The closed conversation to reopen.
         conversation: ConversationId,
@@ -329,13 +334,14 @@ pub enum Command {
     },
     /// Records that the customer has disconnected.
     ///
-    /// A waiting conversation keeps its position for the queue's `abandon_hold_ms` and is then abandoned. It stays
-    /// queued if it must be served anyway, for example because of a callback request or an unanswered message.
+    /// A waiting conversation keeps its position for the queue's `abandon_hold_ms` and is then closed as abandoned. It
+    /// stays queued if it still needs an agent, for example because of a callback request or an unanswered message.
     CustomerLeft {
         /// The conversation whose customer disconnected.
         conversation: ConversationId,
     },
-    /// Records that the customer has reconnected, which cancels a pending abandonment.
+    /// Records that the customer has reconnected, which keeps their waiting conversation from being closed as
+    /// abandoned.
     CustomerReturned {
         /// The conversation whose customer reconnected.
         conversation: ConversationId,
@@ -385,8 +391,8 @@ pub enum Command {
         /// The agent's initial presence status.
         presence: PresenceChange,
     },
-    /// Signs an agent out immediately. Each of their active conversations passes to an agent who joined it as a
-    /// conference participant, or else returns to the front of its queue.
+    /// Signs an agent out immediately. Each of their active conversations returns to the front of its queue, unless
+    /// another agent is in it as a conference participant. In that case, that agent takes it over.
     SignOut {
         /// The agent who signs out.
         agent: AgentId,
@@ -416,7 +422,7 @@ pub enum Command {
         conversation: ConversationId,
         /// The agent who accepts the offer.
         agent: AgentId,
-        /// The epoch of the offer. The assignment keeps this epoch.
+        /// The epoch that identifies the offer. The resulting assignment has the same epoch.
         epoch: Epoch,
     },
     /// Declines an offer. The conversation keeps its queue position and is not offered to this agent for the queue's
@@ -431,7 +437,7 @@ pub enum Command {
         /// The agent's reason for declining. It may be empty.
         reason: String,
     },
-    /// Ends wrap-up before its deadline and releases the agent's capacity.
+    /// Ends an agent's wrap-up (after-contact work) before its deadline and frees their capacity.
     FinishWrapUp {
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
@@ -442,7 +448,8 @@ pub enum Command {
         /// The disposition (wrap-up code) to record. `None` keeps any earlier one.
         disposition: Option<String>,
     },
-    /// Postpones the end of wrap-up. The extensions together must not exceed the queue's `extension_max_ms`.
+    /// Gives an agent more time for wrap-up (after-contact work). The total of all extensions must not exceed the
+    /// queue's `extension_max_ms`.
     ExtendWrapUp {
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
@@ -450,7 +457,7 @@ pub enum Command {
         agent: AgentId,
         /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
-        /// The time to add to the deadline, in milliseconds.
+        /// The time to add to the wrap-up deadline, in milliseconds.
         by_ms: u64,
     },
 
@@ -460,7 +467,8 @@ pub enum Command {
     Offer {
         /// The waiting conversation to offer.
         conversation: ConversationId,
-        /// The chosen agent. The state checks their eligibility and capacity again.
+        /// The agent chosen for the offer. Their eligibility and capacity are checked again when the command is
+        /// applied.
         agent: AgentId,
         /// The record of why this agent was chosen.
         explanation: Explanation,
@@ -471,8 +479,8 @@ pub enum Command {
         /// The timer whose deadline has passed.
         timer: Timer,
     },
-    /// Offers a waiting conversation to several agents at once, with one epoch and deadline. The first agent to accept
-    /// is assigned.
+    /// Offers a waiting conversation to several agents at once. The offers share an epoch and a deadline, and the first
+    /// agent to accept gets the conversation.
     OfferToMany {
         /// The waiting conversation to offer.
         conversation: ConversationId,
@@ -484,14 +492,14 @@ pub enum Command {
     },
     /// Opens or closes an overflow ring (a group of backup agents) for all conversations in a queue.
     ShareRing {
-        /// The queue that the ring belongs to.
+        /// The queue whose group of backup agents (overflow ring) is opened or closed.
         queue: QueueId,
-        /// The overflow ring's number, starting at 1. The ring must be configured to open based on the queue's load,
-        /// not after a fixed wait.
+        /// The number of the overflow ring (group of backup agents), starting at 1. The ring must be configured to open
+        /// based on the queue's load, not after a fixed wait.
         ring: u8,
         /// Whether the overflow ring's backup agents are eligible for the queue's conversations from now on.
         shared: bool,
-        /// A human-readable reason for the change.
+        /// A human-readable reason for opening or closing the overflow ring.
         why: String,
     },
 
@@ -500,7 +508,7 @@ pub enum Command {
     ActivatePolicy {
         /// The complete new policy. Queues, skills and calendars that it omits are deleted.
         policy: Box<Policy>,
-        /// The policy version that must be current, or `None` to skip the check. A mismatch is rejected with
+        /// The expected version of the current routing policy, or `None` to skip the check. A mismatch is rejected with
         /// `stale_version`.
         expected: Option<u64>,
         /// The supervisor or administrator who makes the change.
@@ -525,28 +533,30 @@ pub enum Command {
         /// The calendar to delete.
         calendar: CalendarId,
     },
-    /// Appends precomputed opening intervals to a calendar and drops those that have ended.
+    /// Extends a business hours calendar with precomputed future opening intervals, and drops the intervals that have
+    /// ended.
     ExtendCalendar {
         /// The calendar to extend.
         calendar: CalendarId,
         /// The calendar version that the intervals were computed from. A mismatch is rejected with `stale_version`.
         version: u64,
-        /// The additional opening intervals, ascending. They must not start before the end of the period already
-        /// covered.
+        /// The opening intervals to add, in chronological order. None may start within the period that the calendar
+        /// already covers.
         hours: Vec<OpenHours>,
         /// The new end of the period that the calendar covers, in Unix milliseconds.
         covered_until_ms: Millis,
     },
-    /// Appends to the precomputed start times of the tenant's local days and drops those of past days.
+    /// Extends the precomputed list of times at which each day starts in the tenant's time zone. Past days are dropped
+    /// from the list.
     ExtendDays {
-        /// The start times of the tenant's next local days, in Unix milliseconds, ascending. The first must equal the
-        /// last start time that is already stored.
+        /// The start of each upcoming day in the tenant's time zone, in Unix milliseconds and ascending order. The
+        /// first value must equal the last one that is already stored.
         starts_ms: Vec<Millis>,
     },
 
     // ---- participants
-    /// Invites another agent to consult on a conversation or join it as a conference. The invitation expires after the
-    /// queue's offer timeout.
+    /// Invites another agent into a conversation, either to advise privately (consult) or to talk with the customer
+    /// (conference). The invitation expires after the queue's offer timeout.
     Invite {
         /// The conversation that the agent is invited to.
         conversation: ConversationId,
@@ -596,7 +606,8 @@ pub enum Command {
         /// The participant or invited agent to remove.
         agent: AgentId,
     },
-    /// Completes a warm transfer by making an agent who already takes part the new assignee, with a new epoch.
+    /// Completes a warm transfer: an agent who has already joined the conversation becomes its assignee. The new
+    /// assignment gets a new epoch.
     CompleteTransfer {
         /// The conversation to transfer.
         conversation: ConversationId,
@@ -611,14 +622,14 @@ pub enum Command {
     PostWhisper {
         /// The open conversation to post the whisper in.
         conversation: ConversationId,
-        /// The author, who must be the assignee or a participant in any role but monitor.
+        /// The author of the whisper. They must be the assignee, or a participant whose role is not `Monitor`.
         agent: AgentId,
         /// The text and media type of the whisper.
         body: Body,
     },
 
     // ---- snoozing, callbacks and ratings
-    /// Snoozes an open conversation until a given time or an agent's return. Any current offer or assignment ends.
+    /// Snoozes an open conversation until a given time or until an agent returns. Any current offer or assignment ends.
     Schedule {
         /// The conversation to snooze.
         conversation: ConversationId,
@@ -629,7 +640,7 @@ pub enum Command {
     },
     /// Ends a snooze early and returns the conversation to its queue.
     CancelSchedule {
-        /// The snoozed conversation to wake.
+        /// The snoozed conversation to return to its queue.
         conversation: ConversationId,
         /// The party who ends the snooze. If it is an agent, the conversation is briefly reserved for them.
         by: Author,
@@ -667,11 +678,11 @@ pub enum Command {
     },
     /// Saves the progress of a consumer of the event feed, such as a webhook.
     Checkpoint {
-        /// The configuration resource that defines the consumer.
+        /// The configuration resource, such as a webhook, whose progress through the event feed is saved.
         resource: ResourceId,
-        /// The checkpoint revision that must be current. A mismatch is rejected with `stale_version`.
+        /// The expected revision of the stored checkpoint. A mismatch is rejected with `stale_version`.
         expected: u64,
-        /// The consumer's progress, in a format of its own choice.
+        /// The consumer's progress through the event feed. Each consumer defines its own format.
         content: Arc<str>,
     },
 
@@ -706,16 +717,17 @@ pub enum Command {
         /// The total size of the file in bytes, from 1 to [`crate::limits::FILE_MAX_BYTES`].
         bytes: u64,
     },
-    /// Appends the next part to a file upload.
+    /// Appends the next chunk of data to a file upload.
     AppendFile {
         /// The file that is being uploaded.
         file: FileId,
-        /// The part's byte offset. It must equal the number of bytes received so far.
+        /// The position of this chunk in the file, in bytes. It must equal the number of bytes received so far.
         offset: u64,
-        /// The part's data. Every part but the last must have exactly [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
+        /// A chunk of the file's content. Every chunk but the last must have exactly
+        /// [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
         content: Blob,
     },
-    /// Completes an upload whose parts have all arrived, and posts the file in its conversation.
+    /// Completes a file upload after all of its data has arrived, and posts the file in its conversation.
     FinishFile {
         /// The file whose upload is complete.
         file: FileId,
@@ -730,14 +742,14 @@ pub enum Command {
     RemoveFile {
         /// The file or upload to delete.
         file: FileId,
-        /// The size of the completed file, which is released from the tenant's quota. It is ignored for an unfinished
-        /// upload.
+        /// The size of the file in bytes, to be subtracted from the tenant's storage usage. It is ignored for an
+        /// unfinished upload.
         bytes: u64,
     },
 
     // ---- erasure
-    /// Creates the tenant's encryption keys, with which conversation and contact data is encrypted from then on.
-    /// Rejected if the tenant already has keys.
+    /// Creates the tenant's encryption keys. From then on, conversation and contact data is stored encrypted. Rejected
+    /// if the tenant already has keys.
     InitializeKeys {
         /// The random root seed from which all of the tenant's keys are derived.
         seed: Seed,
@@ -747,7 +759,8 @@ pub enum Command {
     Erase {
         /// The conversations whose content is erased.
         conversations: Vec<ConversationId>,
-        /// The customers whose contact data is erased, along with their conversations that are not archived yet.
+        /// The customers whose contact data is erased. Any of their conversations that are not yet archived are erased
+        /// too.
         customers: Vec<CustomerId>,
         /// The supervisor or administrator who requests the erasure.
         by: Principal,
@@ -761,7 +774,7 @@ pub enum Command {
     },
 
     // ---- audit
-    /// Records in the audit log that a staff member is about to view a conversation that is not theirs.
+    /// Records in the audit log that a staff member is about to view someone else's conversation.
     RecordView {
         /// The conversation to be viewed. It may be archived.
         conversation: ConversationId,
@@ -773,7 +786,7 @@ pub enum Command {
     RecordChange {
         /// The name of the action, which becomes the audit record's `action` field.
         did: String,
-        /// A description of the object that is changed.
+        /// A description of what was changed, for the audit record.
         to: String,
         /// The supervisor or administrator who makes the change.
         by: Principal,
@@ -795,7 +808,8 @@ pub enum Command {
     MarkMentionsSeen {
         /// The agent who has seen the mentions.
         agent: AgentId,
-        /// The position in the agent's event stream up to which mentions are removed, inclusive.
+        /// The position of the last seen mention in the agent's event stream. That mention and all earlier ones are
+        /// marked as seen.
         until: u64,
     },
 
@@ -808,8 +822,8 @@ pub enum Command {
     },
 
     // ---- channels
-    /// Adds an inbound message from an asynchronous channel, such as email or SMS, to a matching conversation or starts
-    /// a new one. Redeliveries are ignored.
+    /// Records an inbound message from an asynchronous channel, such as email or SMS. The message is added to a
+    /// matching conversation, or starts a new one. Duplicate deliveries are ignored.
     ReceiveMessage {
         /// The sender's address and the channel account that received the message.
         from: ChannelAddress,
@@ -817,7 +831,8 @@ pub enum Command {
         provider: ProviderId,
         /// The conversation that the message replies to, if the message identifies one.
         thread: Option<ConversationId>,
-        /// Whether the message may reopen a recently closed conversation even if `thread` does not identify it.
+        /// Whether the message may reopen a recently closed conversation even if it is not a reply in that
+        /// conversation's thread.
         continues_recent: bool,
         /// Whether the message is an opt-out request such as STOP. An opt-out reply to a campaign is recorded without
         /// queuing the conversation.
@@ -859,29 +874,30 @@ pub enum Command {
         queue: QueueId,
         /// The text and media type of the message.
         body: Body,
-        /// How long a reply from the customer reopens this conversation, in milliseconds.
+        /// How long the customer has to reply, in milliseconds. A reply within this time reopens the conversation.
         reply_window_ms: u64,
-        /// The minimum delay in milliseconds before the next paced outbound message for the same queue. A message that
-        /// comes sooner is rejected with `not_due`. A value of 0 exempts this message from pacing.
+        /// The minimum time between this outbound message and the queue's next one, in milliseconds. A message sent too
+        /// soon is rejected with `not_due`. A value of 0 exempts this message from the rate limit.
         pace_ms: u64,
     },
     /// Applies a bot's response or an LLM's analysis to a conversation atomically.
     ApplyTurn(Box<crate::turn::Turn>),
-    /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened.
+    /// Moves a closed conversation to another queue after its own was deleted, so that it can be reopened.
     ///
-    /// The node proposes this command after [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the
-    /// conversation's queue exists.
+    /// A node proposes this command after another command fails with [`crate::rejection::Rejection::QueueDeleted`]. It
+    /// has no effect if the conversation's queue exists.
     Reroute {
         /// The closed conversation that needs a new queue.
         conversation: ConversationId,
-        /// The result of the routing rules, or `None` if no rule matches and the tenant has no fallback.
+        /// The queues, priority and skills that the routing rules selected, or `None` if no rule matches and the tenant
+        /// has no fallback.
         classification: Option<Classification>,
     },
     /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
 
     // ---- feature state
-    /// Removes tags from a conversation and then adds tags to it.
+    /// Adds and removes a conversation's tags. Removals are applied first.
     ChangeTags {
         /// The conversation to tag. It must be open or in wrap-up.
         conversation: ConversationId,
@@ -890,7 +906,8 @@ pub enum Command {
         /// The names of the tags to remove.
         remove: BTreeSet<String>,
     },
-    /// Adds, replaces or removes an external participant, a third party who takes part through a channel such as email.
+    /// Adds, replaces or removes an external participant in a conversation. This is a third party, such as a courier,
+    /// who is reached through a channel such as email.
     SetExternalParticipant {
         /// The conversation to change. It must be open or in wrap-up.
         conversation: ConversationId,
@@ -909,8 +926,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the first version of the replicated log's format that supports this command, including every variant and
-    /// field that it uses. The command is rejected until that version is enabled.
+    /// Returns the oldest version of the replicated log's format that can represent this command, including all of its
+    /// fields. The command is rejected until that version is enabled.
     pub fn since(&self) -> u16 {
         1
     }
@@ -952,14 +969,15 @@ pub enum Author {
         /// The participating agent or supervisor.
         agent: AgentId,
     },
-    /// An external participant: a third party who takes part through a channel.
+    /// A third party, such as a courier, who takes part in the conversation through a channel such as email.
     External {
         /// The participant's name, which is unique within the conversation.
         name: String,
     },
 }
 
-/// The holder of a read cursor, which marks how far a conversation's transcript was read or delivered.
+/// A party whose progress through a conversation's transcript is tracked. Its cursor marks the last entry that it read
+/// or received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reader {
@@ -967,7 +985,7 @@ pub enum Reader {
     Customer,
     /// An agent, whose cursor marks the last entry that they have read.
     Agent(AgentId),
-    /// The channel provider, whose cursor marks the last message that it accepted for delivery.
+    /// The channel provider, such as an SMS gateway. Its cursor marks the last message that it accepted for delivery.
     Provider,
     /// The customer's device, whose cursor marks the last message that was delivered to it.
     Device,

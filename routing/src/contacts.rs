@@ -28,7 +28,7 @@ pub enum ContactUpdate {
     /// Merges another customer ID into this contact, or undoes such a merge. The contact includes the data recorded
     /// under merged IDs.
     Merge {
-        /// The other ID of the same person.
+        /// Another customer ID that belongs to the same person.
         other: CustomerId,
         /// Whether the IDs are merged. `false` undoes an earlier merge.
         merged: bool,
@@ -45,7 +45,7 @@ pub struct Feedback {
     pub conversation: ConversationId,
     /// The conversation's last assignee, if it had one.
     pub agent: Option<AgentId>,
-    /// The survey response or order.
+    /// The content of the feedback, either a survey response or an order.
     pub kind: FeedbackKind,
 }
 

@@ -154,7 +154,8 @@ mod tests {
         assert!(strange.iter().all(|one| !one.is_normal()));
     }
 
-    /// Decimals are stored in the log, so their encoding must not change.
+    /// Checks the exact binary and JSON encodings of a decimal. They must not change, because decimals are stored in
+    /// the replicated log.
     #[test]
     fn encoding_is_stable() {
         let value = crate::command::Value::number("249.9").unwrap();

@@ -1,5 +1,5 @@
-//! The events that applied commands emit. Transcripts, client notifications, metrics and the queue manager are all
-//! driven by them.
+//! The events that are emitted when a command is applied. They drive transcripts, client notifications, metrics and the
+//! queue manager.
 
 use std::sync::Arc;
 
@@ -88,17 +88,17 @@ pub enum Event {
     },
     /// An entry, such as a message, was appended to a conversation's transcript.
     Entry(Entry),
-    /// A read cursor in a conversation's transcript advanced.
+    /// A party read further in a conversation's transcript.
     Read {
         /// The conversation that was read.
         conversation: ConversationId,
-        /// The party whose cursor advanced.
+        /// The party who read the transcript.
         reader: Reader,
         /// The sequence number of the last entry that was read.
         seq: Seq,
     },
-    /// A conversation's phase, queue, assignee, priority, attributes or feature data (such as tags) changed. Contains
-    /// the updated conversation.
+    /// A conversation changed its phase, queue, assignee, priority, attributes, tags or similar data. Contains the
+    /// updated conversation.
     Conversation(Box<ConversationView>),
     /// A notification was appended to an agent's event stream.
     Agent(AgentItem),
@@ -112,7 +112,7 @@ pub enum Event {
         agent: AgentId,
         /// The epoch of the offer that ended.
         epoch: Epoch,
-        /// The way in which the offer ended.
+        /// How the offer ended, such as accepted, declined or expired.
         outcome: OfferOutcome,
         /// The time at which the offer was made, in Unix milliseconds.
         offered_at_ms: Millis,
@@ -162,8 +162,8 @@ pub enum Event {
         queue: Option<QueueId>,
         /// The result of the conversation, such as answered or abandoned.
         outcome: CloseOutcome,
-        /// How long the customer had been waiting for a first reply, in milliseconds, or 0 if they were not waiting for
-        /// one.
+        /// How long the customer had been waiting for a first reply when the conversation closed, in milliseconds. It
+        /// is 0 if they were not waiting for one.
         waited_ms: u64,
     },
     /// An agent finished handling a closed conversation, including any wrap-up.
@@ -181,7 +181,7 @@ pub enum Event {
     Archived {
         /// The conversation that was archived.
         conversation: ConversationId,
-        /// The conversation's final status, to be stored in the archive.
+        /// A final snapshot of the conversation's status, to be stored in the archive.
         view: Box<ConversationView>,
     },
 
@@ -206,13 +206,13 @@ pub enum Event {
     },
     /// An overflow ring (a group of backup agents) was opened or closed for all conversations in a queue.
     RingShared {
-        /// The queue that the ring belongs to.
+        /// The queue whose group of backup agents (overflow ring) was opened or closed.
         queue: QueueId,
         /// The number of the overflow ring (group of backup agents), starting at 1.
         ring: u8,
         /// Whether the overflow ring's backup agents are now eligible for the queue's conversations.
         shared: bool,
-        /// A human-readable reason for the change.
+        /// A human-readable reason for opening or closing the overflow ring.
         why: String,
     },
     /// A waiting conversation's skill requirements were relaxed by one step.
@@ -224,7 +224,7 @@ pub enum Event {
         /// The relaxation step that was applied, as a zero-based index into the queue's `relaxations`.
         step: u8,
     },
-    /// An overflow ring's backup agents became eligible for a waiting conversation.
+    /// A group of backup agents (an overflow ring) became eligible for a waiting conversation.
     RingOpened {
         /// The conversation for which the backup agents became eligible.
         conversation: ConversationId,
@@ -235,9 +235,10 @@ pub enum Event {
     },
     /// A conversation was snoozed, or its snooze ended.
     Scheduled {
-        /// The conversation that was snoozed or woken.
+        /// The conversation whose snooze began or ended.
         conversation: ConversationId,
-        /// The terms of the snooze, or `None` if the snooze ended.
+        /// When the snoozed conversation returns to its queue and whether it keeps its position, or `None` if the
+        /// snooze ended.
         schedule: Option<Schedule>,
     },
     /// An agent or supervisor other than the assignee joined a conversation, changed roles or left.
@@ -248,7 +249,7 @@ pub enum Event {
         agent: AgentId,
         /// The participant's new role, or their last role if they left.
         role: Role,
-        /// Whether the agent now takes part. It is `false` if they left.
+        /// Whether the agent is now a participant in the conversation. It is `false` if they left.
         joined: bool,
     },
     /// A customer gave a satisfaction (CSAT) rating.
@@ -262,12 +263,12 @@ pub enum Event {
         /// The rating, from 1 (worst) to 5 (best).
         rating: u8,
     },
-    /// A row of metrics was flushed from the replicated state for storage. Late data can produce more rows with the
-    /// same key, which must be summed.
+    /// The metrics of a 15-minute interval were removed from the replicated state and must be stored. Late data can
+    /// produce further events with the same key, whose metrics must be summed.
     ReportClosed {
         /// The 15-minute interval and the queue, agent or tenant that the metrics cover.
         key: RowKey,
-        /// The metrics to add to any that are already stored for the same interval and subject.
+        /// The metrics for the interval. They must be added to any that are already stored under the same key.
         figures: Arc<Metrics>,
     },
     /// A customer received the first agent reply since their conversation entered its current queue.
@@ -285,23 +286,23 @@ pub enum Event {
     Resource(Arc<ResourceVersion>),
     /// A customer's contact record was updated.
     Customer(Arc<ContactUpdateRecord>),
-    /// The next part of a file upload was received and must be stored.
+    /// The next chunk of a file upload was received and must be stored.
     FilePart {
         /// The file that is being uploaded.
         file: FileId,
         /// The conversation that the file is attached to.
         conversation: ConversationId,
-        /// The part's offset within the file, in bytes.
+        /// The position of this chunk in the file, in bytes.
         offset: u64,
-        /// The part's data, at most [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
+        /// A chunk of the file's content, at most [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
         content: Blob,
     },
     /// A file upload finished. Contains the file's metadata.
     File(Arc<FileHead>),
-    /// A file's parts were removed from the cluster, because it was deleted, its upload was abandoned, or it moved to
-    /// an external file store.
+    /// A file's content was removed from the cluster. The file was deleted, its upload was abandoned, or it was moved
+    /// to an external file store.
     FileRemoved {
-        /// The file whose parts were removed.
+        /// The file whose content was removed from the cluster.
         file: FileId,
         /// The number of bytes that had been stored for the file.
         bytes: u64,
@@ -322,7 +323,7 @@ pub enum Event {
 pub struct Entry {
     /// The conversation that the entry belongs to.
     pub conversation: ConversationId,
-    /// The entry's sequence number. It starts at 1, and all kinds of entry in a conversation share one sequence.
+    /// The entry's position in the transcript, starting at 1. Messages, notes and status changes share one sequence.
     pub seq: Seq,
     /// The sequence number of the previous entry that the customer may see, or 0 if there is none. Clients use it to
     /// detect gaps.
@@ -363,8 +364,8 @@ pub enum EntryKind {
         /// The reason why the assignment ended.
         reason: UnassignReason,
     },
-    /// The conversation moved to a queue, for example by transfer, escalation or override. This entry is hidden from
-    /// the customer.
+    /// The conversation moved to a queue, for example because of a transfer, an escalation or a supervisor's override.
+    /// This entry is hidden from the customer.
     Moved {
         /// The conversation's new queue.
         queue: QueueId,
@@ -387,16 +388,16 @@ pub enum EntryKind {
         /// The text and media type of the whisper.
         body: Body,
     },
-    /// A participant other than the assignee joined or changed roles. The customer sees this entry only for the
-    /// conference and barge roles.
+    /// A participant other than the assignee joined or changed roles. The customer sees this entry only if the role is
+    /// visible to them (`Conference` or `Barge`).
     ParticipantJoined {
         /// The agent or supervisor who joined or changed roles.
         agent: AgentId,
         /// The participant's new role.
         role: Role,
     },
-    /// A participant other than the assignee left. The customer sees this entry only for the conference and barge
-    /// roles.
+    /// A participant other than the assignee left. The customer sees this entry only if the participant's role was
+    /// visible to them (`Conference` or `Barge`).
     ParticipantLeft {
         /// The agent or supervisor who left.
         agent: AgentId,
@@ -447,7 +448,8 @@ pub enum EntryKind {
         /// A human-readable reason for the failure.
         why: String,
     },
-    /// A third party who takes part through a channel, such as email, was added or removed.
+    /// A third party was added to the conversation or removed from it. Third parties take part through a channel such
+    /// as email.
     ExternalParticipant {
         /// The name that identifies the participant within the conversation.
         name: String,
@@ -520,7 +522,7 @@ impl EntryKind {
     }
 }
 
-/// The way in which an offer or an invitation to an agent ended.
+/// How an offer or an invitation to an agent ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OfferOutcome {
@@ -557,7 +559,8 @@ pub enum UnassignReason {
     LeaseLost,
     /// The agent signed out while the conversation was assigned to them.
     SignedOut,
-    /// A supervisor assigned the conversation to another agent, or it resumed while the agent was away or offline.
+    /// A supervisor assigned the conversation to another agent, or the conversation resumed after a pause while its
+    /// agent was away or offline.
     Reassigned,
     /// The conversation was snoozed.
     Scheduled,
@@ -574,7 +577,8 @@ pub enum CloseOutcome {
     Answered,
     /// The customer left before an agent replied.
     Abandoned,
-    /// The customer left before an agent replied, after waiting less than the queue's `short_abandon_ms`.
+    /// The customer left almost immediately: no agent had replied, and the wait was shorter than the queue's
+    /// `short_abandon_ms`.
     ShortAbandoned,
     /// The conversation was closed with an offline message, because its queue was full or closed.
     Offline,
@@ -599,9 +603,9 @@ pub enum Phase {
     Paused,
     /// The conversation has ended for the customer, and the agent is doing after-contact work.
     WrapUp,
-    /// The conversation has ended. It can be reopened within its queue's reopening window.
+    /// The conversation has ended. It can be reopened for a limited time, which its queue sets.
     Closed,
-    /// The conversation is snoozed, or is deferred until its queue can admit it.
+    /// The conversation is snoozed, or is on hold until its full or closed queue can take it.
     Scheduled,
 }
 
@@ -622,7 +626,8 @@ pub struct ConversationView {
     pub priority: u8,
     /// The assignee (while assigned, paused or in wrap-up), or the agent to whom the conversation is offered.
     pub agent: Option<AgentId>,
-    /// The epoch of the current offer or assignment.
+    /// The epoch of the current offer or assignment. This number increases with each offer, so that outdated commands
+    /// can be rejected.
     pub epoch: Epoch,
     /// The time at which the current offer expires or wrap-up ends, in Unix milliseconds. `None` in other phases.
     pub deadline_ms: Option<Millis>,
@@ -639,11 +644,11 @@ pub struct ConversationView {
     pub customer_present: bool,
     /// The conversation's attributes, by name.
     pub attributes: Arc<std::collections::BTreeMap<String, crate::command::Value>>,
-    /// Tags, mentions, external participants and other feature state.
+    /// The conversation's tags, mentioned agents, external participants, bot progress and push subscription.
     pub features: crate::features::Features,
-    /// The read cursors, as (reader, sequence number of the last entry read).
+    /// How far each party has read the transcript, as (reader, sequence number of the last entry read).
     pub read: Vec<(Reader, Seq)>,
-    /// The reason for the latest offer or assignment, or `None` if there has been none.
+    /// Why the agent was chosen for the latest offer or assignment, or `None` if there has been neither.
     pub explanation: Option<Arc<Explanation>>,
     /// The disposition (wrap-up code) that was recorded on closing or during wrap-up.
     pub disposition: Option<String>,
@@ -659,16 +664,16 @@ pub struct ConversationView {
     pub callback: Option<String>,
     /// The name of the routing rule that classified the conversation, if one matched.
     pub rule: Option<String>,
-    /// A bit mask of the steps that have relaxed the conversation's skill requirements in its current queue. Bit n is
-    /// set if step n was applied.
+    /// A bit mask that records which of the queue's relaxation steps have lowered the conversation's skill
+    /// requirements. Bit n is set if step n was applied in the current queue.
     pub relaxed: u8,
     /// The customer satisfaction (CSAT) rating from 1 to 5, if the customer gave one.
     pub rating: Option<u8>,
     /// The first queue that admitted the conversation, if any.
     pub entered: Option<QueueId>,
-    /// The skills that an agent must have, before any relaxation.
+    /// The skills that an agent must have, as they were before a long wait relaxed any of them.
     pub required: Vec<Requirement>,
-    /// The skills that make an agent a better match, before any relaxation.
+    /// The skills that make an agent a better match, as they were before a long wait relaxed any of them.
     pub preferred: Vec<Requirement>,
     /// The conditions that an agent's attributes must satisfy.
     pub selectors: Vec<Selector>,
@@ -687,7 +692,7 @@ pub struct ConversationView {
 pub struct AgentItem {
     /// The agent who receives the notification.
     pub agent: AgentId,
-    /// The position in the agent's stream. Positions start at 1 and have no gaps.
+    /// The notification's position in the agent's event stream. Positions start at 1 and have no gaps.
     pub agent_seq: u64,
     /// The time of the notification, in Unix milliseconds.
     pub at_ms: Millis,
@@ -720,7 +725,7 @@ pub enum AgentItemKind {
         conversation: ConversationId,
         /// The epoch of the offer that ended.
         epoch: Epoch,
-        /// The way in which the offer ended.
+        /// How the offer ended, such as accepted, declined or expired.
         outcome: OfferOutcome,
     },
     /// A conversation was assigned to the agent, or one of their paused conversations resumed.
@@ -766,7 +771,8 @@ pub enum AgentItemKind {
         /// The agent's new presence status.
         presence: Presence,
     },
-    /// The agent is invited to consult on a conversation or join it as a conference.
+    /// The agent is invited into a conversation, either to advise privately (consult) or to talk with the customer
+    /// (conference).
     Invited {
         /// The conversation that the agent is invited to.
         conversation: ConversationId,
@@ -781,7 +787,7 @@ pub enum AgentItemKind {
     InvitationEnded {
         /// The conversation that the agent was invited to.
         conversation: ConversationId,
-        /// The way in which the invitation ended.
+        /// How the invitation ended, such as accepted, declined or expired.
         outcome: OfferOutcome,
     },
     /// The agent joined a conversation as a participant, or their role in it changed.
@@ -812,7 +818,7 @@ pub enum AgentItemKind {
 }
 
 impl AgentItemKind {
-    /// Returns the customer that the notification names. Only offers and assignments name one.
+    /// Returns the customer if this notification is an offer or an assignment, and `None` otherwise.
     pub fn customer(&self) -> Option<&CustomerId> {
         match self {
             Self::Offered { customer, .. } | Self::Assigned { customer, .. } => Some(customer),
@@ -835,7 +841,8 @@ pub struct Receipt {
     pub at_ms: Millis,
     /// The conversation that the command created or acted on, if any.
     pub conversation: Option<ConversationId>,
-    /// The sequence number of the transcript entry that the command wrote, or the new version if it changed resources.
+    /// The sequence number of the transcript entry that the command wrote, if any. For a command that changes
+    /// configuration resources, it is the new version number instead.
     pub seq: Option<Seq>,
     /// The epoch of the offer or assignment that the command created or acted on, if any.
     pub epoch: Option<Epoch>,

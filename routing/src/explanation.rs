@@ -17,16 +17,18 @@ pub trait Names {
     fn queue(&self, queue: QueueId) -> String;
 }
 
-/// The details of an offer that its [`Explanation`] does not record.
+/// The facts about an offer that are needed to explain it but are not stored in its [`Explanation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
     /// The agent who received the offer.
     pub agent: AgentId,
     /// The queue from which the conversation was offered.
     pub queue: QueueId,
-    /// The agent's tier in the offer's queue. It is 0 for a primary agent, or if the tier is unknown.
+    /// The agent's tier in the offer's queue, where higher tiers are backup agents. It is 0 for a primary agent or if
+    /// the tier is unknown.
     pub tier: u8,
-    /// A bit mask of the steps that had relaxed the conversation's skill requirements when the offer was made.
+    /// A bit mask of the queue's relaxation steps, which lower a conversation's skill requirements as it waits. Bit n
+    /// is set if step n was applied before the offer.
     pub relaxed: u8,
 }
 
@@ -83,8 +85,8 @@ fn is_manual(why: &Explanation) -> bool {
 
 /// Returns sentences that explain why a given agent (`asked`) was not chosen in a past routing decision.
 ///
-/// If the agent was a top candidate, the result gives their rank. Otherwise it describes the eligibility checks in
-/// `lacking`, which the agent fails with their current settings.
+/// If the agent was a top candidate, the result gives their rank. Otherwise it describes each entry of `lacking`, the
+/// eligibility checks that the agent fails with their current settings.
 pub fn explain_not_chosen(
     asked: AgentId,
     why: &Explanation,
@@ -239,7 +241,7 @@ fn reason(failed: &FailedPredicate, names: &impl Names) -> String {
     }
 }
 
-/// Formats the numbers of ruled-out agents, as in `3 are not available, 1 is at capacity`.
+/// Formats how many agents each eligibility check ruled out, as in `3 are not available, 1 is at capacity`.
 fn removed(removed: &[(String, u32)]) -> String {
     let words: Vec<String> = (removed.iter())
         .map(|(predicate, count)| {

@@ -1,7 +1,8 @@
-//! The state that features keep with a conversation: tags, mentions, external participants, a bot's progress and a push subscription.
+//! Per-conversation data for optional features: tags, mentions, external participants, a bot's progress and a push
+//! subscription.
 //!
-//! It is separate from the conversation's attributes, which clients write. Each part has its own commands and its own limit, so
-//! attributes can neither forge it nor crowd it out.
+//! This data is kept apart from the conversation's attributes, which clients can write. Each kind of data has its own
+//! commands and its own size limit. A client therefore cannot forge it or use up its space by setting attributes.
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
@@ -13,14 +14,14 @@ use utoipa::ToSchema;
 use crate::channels::ChannelAddress;
 use crate::ids::{AgentId, CustomerId, Seq};
 
-/// The data that features keep with one conversation, such as its tags, mentions and bot progress. Customers see none
-/// of it.
+/// A conversation's data for optional features, such as tags, mentions and a bot's progress. It is hidden from
+/// customers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeatureState {
     /// The names of the conversation's tags. At most [`crate::limits::TAGS_MAX`].
     pub tags: BTreeSet<String>,
-    /// The agents who may read the conversation because a note mentioned them or their reply could not be delivered. At
-    /// most [`crate::limits::MENTIONED_AGENTS_MAX`].
+    /// The agents who were given read access to the conversation, either because a note mentioned them or because their
+    /// reply could not be delivered. At most [`crate::limits::MENTIONED_AGENTS_MAX`].
     pub mentioned: BTreeSet<AgentId>,
     /// The third parties who take part through a channel, sorted by name. At most
     /// [`crate::limits::EXTERNAL_PARTICIPANTS_MAX`].
@@ -32,7 +33,8 @@ pub struct FeatureState {
 }
 
 impl FeatureState {
-    /// Returns the approximate number of bytes of text in this state, for sizing pages of results.
+    /// Returns the approximate size of the text in this state, in bytes. It is used to limit the size of a page of
+    /// results.
     pub fn text_bytes(&self) -> usize {
         let external = self.external_participants.iter();
         let external = external.map(|one| one.name.len() + one.reach.address.len() + one.customer.0.len());
@@ -91,10 +93,10 @@ pub struct ExternalParticipant {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushSubscription {
-    /// The channel account whose public key the browser subscribed with.
+    /// The name of the push channel account. The browser must have subscribed with this account's public key.
     #[schema(min_length = 1, max_length = 64, example = "push")]
     pub account: String,
-    /// The URL at the browser's push service.
+    /// The URL to which notifications are sent. It is issued by the browser's push service.
     #[schema(min_length = 1, max_length = 2048)]
     pub endpoint: String,
     /// The browser's public key, in base64url.
@@ -126,11 +128,11 @@ pub struct RunningFlow {
     /// The version of the flow that the conversation started with. Later edits to the flow do not affect the
     /// conversation.
     pub version: u64,
-    /// The conversation's current position in the flow.
+    /// The step of the scripted dialog (flow) that the conversation has reached, and the data collected so far.
     pub state: FlowState,
 }
 
-/// The position at which a bot flow is waiting for the customer.
+/// A conversation's progress through a bot flow (a scripted dialog), saved while the bot waits for the customer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct FlowState {
@@ -142,9 +144,9 @@ pub struct FlowState {
     pub tries: u8,
     /// The name of the knowledge base article that was sent last.
     pub article: Option<String>,
-    /// The customer's question that the last article was meant to answer.
+    /// The customer's question that prompted the most recent knowledge base article.
     pub question: String,
-    /// A digest of the customer's validated answers. It detects tampering, because the answers are stored in attributes
-    /// that the customer can change.
+    /// A digest of the customer's validated answers, used to detect tampering. The answers themselves are stored in
+    /// conversation attributes, which the customer can change.
     pub answers: String,
 }

@@ -1,7 +1,7 @@
 //! A tenant's event feed: a gapless, numbered sequence of changes that consumers read at their own pace.
 //!
-//! Items refer to transcript entries and resources instead of copying them. The replicated state only counts the items,
-//! which are derived from [`Event`]s.
+//! Feed items are derived from [`Event`]s. They refer to transcript entries and resources instead of copying them. The
+//! replicated state holds only the number of items, not the items themselves.
 
 use std::collections::VecDeque;
 
@@ -110,7 +110,8 @@ impl FeedItem {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FeedCount {
     pub last: u64,
-    /// The groups of items that expire together, as (start time, first item number), oldest first.
+    /// The time segments of the feed or audit log, as (start time, number of the first item), oldest first. All items
+    /// in a segment expire together.
     parts: VecDeque<(Millis, u64)>,
 }
 
@@ -119,8 +120,8 @@ impl FeedCount {
         self.grow_with_retention(items, at_ms, (limits::FEED_RETENTION_MS, limits::FEED_PART_MS));
     }
 
-    /// Counts new items and drops the time segments whose items have expired. `kept_ms` is the retention period and
-    /// `part_ms` is the length of a segment, both in milliseconds.
+    /// Adds `items` to the item count and discards expired items. Items are grouped into time segments of `part_ms`
+    /// milliseconds, and a segment expires once all of its items are older than `kept_ms`.
     pub(crate) fn grow_with_retention(&mut self, items: u64, at_ms: Millis, (kept_ms, part_ms): (u64, u64)) {
         let after = |began: Millis, length: u64| began.saturating_add(length) <= at_ms;
         if self.parts.back().is_none_or(|(began, _)| after(*began, part_ms)) {
@@ -133,7 +134,8 @@ impl FeedCount {
         self.last += items;
     }
 
-    /// Returns the number of the oldest retained item, or the next number if there are no items.
+    /// Returns the sequence number of the oldest retained item. If there are no items, returns the number that the next
+    /// one will get.
     pub(crate) fn first(&self) -> u64 {
         self.parts.front().map_or(self.last + 1, |(_, first)| *first)
     }

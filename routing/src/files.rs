@@ -1,4 +1,4 @@
-//! File attachments. Their content is stored in parts outside the replicated state, which tracks only unfinished
+//! File attachments. File content is stored in chunks outside the replicated state, which tracks only unfinished
 //! uploads.
 
 use std::fmt;
@@ -66,14 +66,14 @@ pub struct Upload {
     pub bytes: u64,
     /// The number of bytes received so far.
     pub received: u64,
-    /// The time of the upload's last progress, in Unix milliseconds.
+    /// The time at which the upload last made progress, in Unix milliseconds.
     pub at_ms: Millis,
 }
 
 /// The metadata of a completely uploaded file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileHead {
-    /// The ID that was assigned when the upload began.
+    /// The file's ID, which was assigned when the upload began.
     pub file: FileId,
     /// The conversation that the file is attached to. Access to the conversation grants access to the file.
     pub conversation: ConversationId,
@@ -93,8 +93,8 @@ pub struct FileHead {
     pub elsewhere: bool,
 }
 
-/// Returns the byte offset of each part of a file that is `bytes` long. Every part but the last has
-/// [`limits::FILE_PART_MAX_BYTES`] bytes.
+/// Returns the byte offset of each stored chunk of a file, given the file's size in `bytes`. Every chunk but the last
+/// has [`limits::FILE_PART_MAX_BYTES`] bytes.
 pub fn parts(bytes: u64) -> impl Iterator<Item = u64> {
     (0..bytes).step_by(limits::FILE_PART_MAX_BYTES)
 }

@@ -1,5 +1,5 @@
-//! Identifier types. Most are prefixed UUIDs such as `conv_…`, which a node generates before it proposes the command
-//! that uses them.
+//! Identifier types. Most are UUIDs with a prefix, such as `conv_…`. A node generates a new ID before it proposes the
+//! command that uses it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -31,8 +31,8 @@ const DIGITS: [[u8; 2]; 256] = {
     all
 };
 
-/// Writes the prefix `begin` and the ID's 32 hexadecimal digits into the buffer `room`. This is handwritten because
-/// `{:032x}` would dominate the time needed to encode a frame.
+/// Writes the prefix `begin` and the ID's 32 hexadecimal digits into the buffer `room`. It avoids `{:032x}`, which is
+/// slow enough to dominate the cost of encoding a protocol frame.
 #[inline]
 fn written<'a>(begin: &str, id: u128, room: &'a mut IdBuffer) -> &'a str {
     let text = &mut room.0.as_flattened_mut()[..begin.len() + 32];

@@ -38,8 +38,8 @@ pub fn check(state: &State) -> Result<(), Violation> {
         .try_for_each(|(id, tenant)| in_tenant(id, check_tenant(tenant)))
 }
 
-/// Checks the invariants of a sample of conversations and their agents, which is cheap enough for a running node. The
-/// sample has up to `rows` conversations per tenant, with IDs greater than the cursor `after`.
+/// Checks the invariants of a sample of conversations and their agents. Unlike a full check, this is cheap enough for a
+/// running node. The sample has up to `rows` conversations per tenant, with IDs greater than the cursor `after`.
 ///
 /// Returns the result and the cursor for the next call. Repeated calls cover all conversations and then start over.
 pub fn check_some(state: &State, after: ConversationId, rows: usize) -> (Result<(), Violation>, ConversationId) {
@@ -73,13 +73,13 @@ pub struct History {
     timers: BTreeMap<Timer, Millis>,
     entries: BTreeMap<ConversationId, Entries>,
     items: BTreeMap<AgentId, u64>,
-    /// For each conversation, the time at which it started waiting, and the count of queue openings (`openings`) at its
-    /// last event.
+    /// For each conversation, the time at which it started waiting and the value of the `openings` counter at its
+    /// latest event.
     ages: BTreeMap<ConversationId, (Millis, u64)>,
-    /// The number of times that any queue's business hours have begun.
+    /// The total number of times that a queue has changed from closed to open.
     openings: u64,
     owners: BTreeMap<ConversationId, Owner>,
-    /// The outstanding offers.
+    /// The offers that have been made to agents and have not yet ended.
     offers: BTreeSet<(ConversationId, AgentId, Epoch)>,
     routing: Arc<RoutingSettings>,
     rates: BTreeMap<QueueId, QueueRates>,
@@ -256,8 +256,8 @@ impl History {
         }
     }
 
-    /// Returns the routing data (queues, agents and waiting conversations) that a queue manager would have after
-    /// receiving every event, in the same order as [`Tenant::views`].
+    /// Returns the queues, agents and waiting conversations as a queue manager would know them from the events alone.
+    /// They are in the same order as in [`Tenant::views`].
     pub fn views(&self) -> Views {
         let mut timers: Vec<Due> = self
             .timers
@@ -281,11 +281,11 @@ impl History {
         }
     }
 
-    /// Compares the model with the tenant's actual state.
+    /// Compares this model, which was built from events, with the tenant's actual state.
     ///
     /// # Errors
     /// Returns a violation if they differ in outstanding offers (invariant C), in transcript positions (E), or in the
-    /// queue manager's views (I).
+    /// data that the queue manager routes with (I).
     pub fn check(&self, tenant: &Tenant) -> Result<(), Violation> {
         let (told, is) = (self.views(), tenant.views());
         holds('I', told.queues == is.queues, || {

@@ -1,4 +1,4 @@
-//! Breaks each invariant on purpose, to show that its check detects the violation.
+//! Tests that deliberately break each state invariant and verify that the invariant checks report it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,10 @@
 //! affecting any other key.
 //!
 //! All keys derive from one seed through a binary tree. Each seed generates the seeds of its two children, and the seed
-//! of a leaf is a key (Goldreich, Goldwasser and Micali, 1986). To erase a leaf, the seed above it is replaced by the
-//! seeds of the siblings along its path, from which the leaf cannot be derived (as in the constrained pseudorandom
-//! functions of Boneh and Waters, 2013). A live key therefore needs no storage, and each erasure adds a few kilobytes.
+//! of a leaf is a key (Goldreich, Goldwasser and Micali, 1986). To erase a leaf, the stored seed of its ancestor is
+//! replaced by the seeds of the siblings along the path to the leaf. Those seeds derive every other key, but not the
+//! erased one (as in the constrained pseudorandom functions of Boneh and Waters, 2013). A live key therefore needs no
+//! storage, and each erasure adds a few kilobytes.
 
 use std::collections::BTreeMap;
 
@@ -16,21 +17,21 @@ use crate::ids::{ConversationId, CustomerId, Millis};
 /// The 128-bit secret of a node in the key tree. The seed of a leaf is an encryption key.
 pub type Seed = [u8; 16];
 
-/// The position of a node in the key tree, encoded as the bits of the path from the root, then a one bit, then zeros.
+/// The position of a node in the binary tree of encryption keys. It is encoded as the path from the root (one bit per
+/// level), followed by a 1 bit and zero padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KeyPath(pub u128);
 
 impl KeyPath {
     const ALL: Self = Self(1 << 127);
-    /// The depth of a conversation's leaf in the key tree. The path to it consists of the retention rule, the start
-    /// time and further bits of the conversation's ID.
+    /// The depth of a conversation's leaf in the tree of encryption keys. The path to the leaf encodes the retention
+    /// rule, the start time and further bits of the conversation's ID.
     const CONVERSATION_BITS: u32 = 112;
-    /// The depth of a customer's leaf in the key tree. The probability that a given customer shares a leaf with any of
-    /// three million others is below 1 in 10^10.
+    /// The depth of a customer's leaf in the tree of encryption keys. With three million customers, the probability
+    /// that a given one shares their key with another is below 1 in 10^10.
     const CUSTOMER_BITS: u32 = 56;
 
-    /// Returns the node of the key tree whose path from the root is a prefix of `way`. `bits` is the length of that
-    /// prefix.
+    /// Returns the node of the key tree at depth `bits`. The leading bits of `way` give its path from the root.
     fn of(way: u128, bits: u32) -> Self {
         let marker = 1 << (127 - bits);
         Self(way & !(marker | (marker - 1)) | marker)
@@ -40,7 +41,7 @@ impl KeyPath {
         127 - self.0.trailing_zeros()
     }
 
-    /// Returns the left and right children.
+    /// Returns this node's left and right children in the key tree.
     fn halves(self) -> [Self; 2] {
         let marker = 1 << (127 - self.bits());
         [Self(self.0 ^ marker | marker >> 1), Self(self.0 | marker >> 1)]
@@ -50,18 +51,18 @@ impl KeyPath {
         self.bits() <= other.bits() && Self::of(other.0, self.bits()) == self
     }
 
-    /// Returns the leaf of the key tree whose key encrypts a conversation's transcript and related data.
+    /// Returns the position in the key tree of the key that encrypts a conversation's transcript and related data.
     pub fn conversation(id: ConversationId) -> Self {
         Self::of(with_rule(id) >> 1, Self::CONVERSATION_BITS)
     }
 
-    /// Returns the leaf of the key tree whose key encrypts a customer's contact data.
+    /// Returns the position in the key tree of the key that encrypts a customer's contact data.
     pub fn customer(number: CustomerNumber) -> Self {
         Self::of(number.0 >> 1 | 1 << 127, Self::CUSTOMER_BITS)
     }
 
-    /// Returns the subtrees of the key tree that cover all conversations that started before `before_ms` under the
-    /// given retention rule.
+    /// Returns the subtrees of the key tree to erase for a retention cutoff. Together they hold the keys of all
+    /// conversations under `rule` that started before `before_ms`.
     fn before(rule: RuleNumber, before_ms: Millis) -> impl Iterator<Item = Self> {
         let way = u128::from(rule.0) << 104 | u128::from(before_ms & MILLIS) << 56;
         let ones = (0..MILLIS_BITS).filter(move |bit| before_ms >> (MILLIS_BITS - 1 - bit) & 1 == 1);
@@ -101,12 +102,12 @@ impl RuleNumber {
     }
 }
 
-/// Rotates an ID so that its rule number precedes its timestamp.
+/// Rotates the bits of a conversation ID to put its retention rule number first, ahead of its timestamp.
 fn with_rule(id: ConversationId) -> u128 {
     id.0.rotate_right(RuleNumber::BITS)
 }
 
-/// A hash of a customer ID. Storage keys use it so that they do not reveal the ID.
+/// A hash of a customer ID. It replaces the ID in storage keys, which would otherwise reveal it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CustomerNumber(pub u128);
 
@@ -132,9 +133,11 @@ fn halves(hash: Sha256) -> [Seed; 2] {
 /// A tenant's key tree, from which the encryption keys of its conversations and customers are derived.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keys {
-    /// The secret seeds of disjoint subtrees of the key tree. A key that none of these subtrees covers has been erased.
+    /// The stored secret seeds, each of which derives the keys in one subtree of the key tree. The subtrees do not
+    /// overlap. A key outside all of them has been erased.
     pub(crate) seeds: BTreeMap<KeyPath, Seed>,
-    /// The number of times that each customer was erased, by hashed ID. It gives a returning customer a new key.
+    /// How many times each customer's data has been erased, keyed by a hash of the customer ID. The count ensures that
+    /// a customer who returns after an erasure gets a new encryption key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
 }
 
@@ -147,7 +150,7 @@ impl Keys {
         }
     }
 
-    /// Returns whether the tenant has any keys. Until it does, data is stored unencrypted.
+    /// Returns whether the tenant has any encryption keys. Until it does, data is stored unencrypted.
     pub fn any(&self) -> bool {
         !self.seeds.is_empty()
     }
@@ -164,7 +167,8 @@ impl Keys {
         number([channel.as_bytes(), address.as_bytes()])
     }
 
-    /// Derives the encryption key of a leaf. Returns `None` if the key was erased or the tree is not initialized.
+    /// Derives the encryption key at position `leaf` in the key tree. Returns `None` if the key was erased or the tree
+    /// is not initialized.
     pub fn key(&self, leaf: KeyPath) -> Option<Seed> {
         let (mut place, mut seed) = self.above(leaf)?;
         while place != leaf {
@@ -178,8 +182,8 @@ impl Keys {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
-    /// Returns the root and seed of the stored subtree that contains the node `place`, or `None` if there is no such
-    /// subtree.
+    /// Finds the stored seed that can derive the key tree node `place`, and returns it with its position. Returns
+    /// `None` if there is none, for example after an erasure.
     fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
         let before = self.seeds.range(..=place).next_back();
         let nearest = before.into_iter().chain(self.seeds.range(place..).next());

@@ -104,14 +104,14 @@ pub enum DeliveryState {
     Waiting,
     /// The receiver rejected the event or did not respond. The event will be retried.
     Failing,
-    /// Delivery was abandoned. A replay sends the event again.
+    /// Delivery was abandoned, and the event is no longer retried. Replay the webhook's events to send it again.
     DeadLettered,
 }
 
 /// The delivery of one event to a webhook.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Delivery {
-    /// The event ID, which is sent in the `webhook-id` header and can be used as a feed cursor.
+    /// The event ID, which is sent in the `webhook-id` header. It also works as a cursor in the event feed.
     pub event: String,
     /// The event type, such as `conversation.started`.
     #[serde(rename = "type")]
@@ -121,7 +121,7 @@ pub struct Delivery {
     pub subject: String,
     /// The time of the event, in RFC 3339 format.
     pub time: String,
-    /// The delivery state of the event.
+    /// Whether the event was delivered, is waiting to be sent, is being retried or was abandoned.
     pub state: DeliveryState,
     /// The number of failed attempts. `null` unless `state` is `failing`.
     pub attempts: Option<u32>,
@@ -148,8 +148,8 @@ pub struct DeliveryListParams {
     /// The `next` cursor of the previous page, or an event ID. If omitted, the list starts at the oldest retained
     /// event.
     pub after: Option<String>,
-    /// The number of feed events to examine, from 1 to 500. Defaults to 100. Events that the webhook does not subscribe
-    /// to count toward the limit but are not returned.
+    /// The number of events to scan in the tenant's event feed, from 1 to 500. Defaults to 100. Events that the webhook
+    /// does not subscribe to count toward the limit but are not returned.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
@@ -158,8 +158,8 @@ pub struct DeliveryListParams {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RedeliveryRequest {
-    /// A feed cursor after which all events are delivered again, except those from before the webhook or channel
-    /// account was created. If omitted, only dead-lettered events are requeued.
+    /// An event ID. Every later event is delivered again, unless it predates the webhook or channel account. If
+    /// omitted, only dead-lettered events (those whose delivery was abandoned) are sent again.
     pub after: Option<String>,
 }
 

@@ -123,7 +123,8 @@ fn root_cause(error: &reqwest::Error) -> String {
 mod tests {
     use super::*;
 
-    /// Uses the test vector of the Standard Webhooks reference libraries.
+    /// Checks that the computed signature equals the one in the test vector of the Standard Webhooks reference
+    /// libraries.
     #[test]
     fn signature_matches_the_standard_webhooks_test_vector() {
         let secret = Secret {

@@ -16,7 +16,7 @@ pub enum Timer {
         /// The epoch of the offer that expires.
         epoch: Epoch,
     },
-    /// Ends wrap-up and releases the agent's capacity.
+    /// Ends an agent's wrap-up (after-contact work) at its deadline and frees their capacity.
     WrapUpEnd {
         /// The conversation that is in wrap-up.
         conversation: ConversationId,
@@ -47,23 +47,24 @@ pub enum Timer {
         /// The conversation that is reserved.
         conversation: ConversationId,
     },
-    /// Makes agents who were temporarily excluded from a conversation eligible again. It is due when the earliest
-    /// exclusion ends.
+    /// Makes an agent eligible for a conversation again after a temporary exclusion. If several agents are excluded,
+    /// the timer fires when the earliest exclusion ends.
     ExclusionEnd {
         /// The conversation from which agents are excluded.
         conversation: ConversationId,
     },
-    /// Removes a closed conversation from the replicated state after its reopening window has ended.
+    /// Removes a closed conversation from the replicated state once it can no longer be reopened.
     Archive {
         /// The closed conversation to archive.
         conversation: ConversationId,
     },
-    /// Signs out a disconnected agent whose grace period has ended.
+    /// Signs out a disconnected agent who has not reconnected within the grace period.
     LeaseEnd {
         /// The agent who has not reconnected.
         agent: AgentId,
     },
-    /// Discards the stored command results of clients that have been inactive for a day.
+    /// Discards the command results that are kept to deduplicate retries, for clients that have been inactive for a
+    /// day.
     ExpireIdempotency,
     /// Runs a step that relaxes a waiting conversation's skill requirements.
     Relaxation {
@@ -72,9 +73,9 @@ pub enum Timer {
         /// The relaxation step to run, as a zero-based index into the queue's `relaxations`.
         step: u8,
     },
-    /// Makes an overflow ring's backup agents eligible for a waiting conversation.
+    /// Makes a group of backup agents (an overflow ring) eligible for a waiting conversation.
     RingOpens {
-        /// The waiting conversation for which the ring opens.
+        /// The waiting conversation for which the backup agents become eligible.
         conversation: ConversationId,
         /// The number of the overflow ring (group of backup agents) that opens, starting at 1.
         ring: u8,
@@ -113,7 +114,7 @@ pub enum Timer {
     },
     /// Ends a 15-minute reporting interval.
     QuarterHour,
-    /// Admits conversations that were deferred because a queue was full or closed.
+    /// Adds conversations to a queue that could not take them earlier because it was full or closed.
     AdmitDeferred {
         /// The queue that can admit conversations again.
         queue: QueueId,

@@ -16,8 +16,8 @@ use super::{Violation, holds};
 use crate::ids::{ConversationId, Millis};
 use crate::limits::PRIORITIES;
 
-/// The arrival and service times of one conversation, used to check that later arrivals did not overtake it by too
-/// much.
+/// The times at which one conversation arrived and was served. They are used to check that later arrivals were served
+/// first only as far as their priority allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
     /// The conversation that was served.
@@ -30,15 +30,15 @@ pub struct Service {
     pub at_ms: Millis,
 }
 
-/// Checks, for every pair of conversations that one queue served, that a later arrival was served first only if their
-/// priorities allow it.
+/// Checks that a queue served a later arrival before an earlier one only when their priorities allowed it. Every pair
+/// of conversations is compared.
 ///
 /// `served` must be in order of service. `rates` is the credit that a waiting conversation earns per millisecond at
 /// each priority.
 ///
 /// # Errors
-/// Returns a violation if a conversation was served after one that arrived later than the bound in the module
-/// documentation allows.
+/// Returns a violation if a conversation was overtaken by one that arrived too late to go first. The module
+/// documentation derives the limit.
 pub fn check(rates: &[u32; PRIORITIES], served: &[Service]) -> Result<(), Violation> {
     let highest = u128::from(rates.iter().copied().max().unwrap_or(0));
     for (at, last) in served.iter().enumerate() {

@@ -20,7 +20,8 @@ use crate::bots::turn::{language_of, recent};
 use crate::knowledge_base;
 use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
-/// The number of recent customer messages that are tried as search queries. The last message alone may be just "yes".
+/// The number of recent customer messages to try as knowledge base queries when suggesting a reply. Several are tried
+/// because the last one may be just "yes".
 const QUESTIONS_MAX: usize = 5;
 
 /// Returns the public routes for the knowledge base, suggested replies and translation.

@@ -18,14 +18,14 @@ use super::leg::Leg;
 use super::rtp::{FRAME, FRAME_TIME, Frame};
 use super::{Bridge, sip, sounds};
 
-/// The DTMF key that requests a callback.
+/// The phone keypad digit (DTMF) that a waiting caller presses to request a callback.
 const CALLBACK_KEY: u8 = 1;
 /// The maximum number of attempts for a callback that fails with a network error. The attempts span about an hour.
 const DIALS_MAX: u8 = 12;
 /// The delay before the first queue announcement. Callers who are connected sooner do not hear it.
 const FIRST_ANNOUNCEMENT: Duration = Duration::from_secs(2);
-/// The delay before a phone is rung again for the same call. It prevents a tight loop if the phone rejects calls
-/// immediately.
+/// The delay before ringing an agent's phone again for the same call. It prevents a tight loop if the phone rejects
+/// calls immediately.
 const RING_AGAIN: Duration = Duration::from_secs(1);
 /// The number of audio samples in one recording file (five minutes at 8 kHz).
 const PART_SAMPLES: usize = 5 * 60 * 8_000;
@@ -49,8 +49,8 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
     bridge.tasks.spawn(call.run());
 }
 
-/// Reports each change of a call's state to the cluster, and forwards the instructions (the plan) that the cluster
-/// returns. Also reports again when the plan may have changed.
+/// Reports a call's state to the cluster whenever it changes, and forwards the cluster's instructions to `plans`.
+/// Between changes, long-polls for new instructions.
 ///
 /// Only one report is in flight at a time, so reports cannot be reordered.
 async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>, plans: mpsc::Sender<CallPlan>) {
@@ -95,7 +95,7 @@ struct Caller {
     knows_of_recording: bool,
     wants_callback: bool,
     has_talked: bool,
-    /// Whether the caller's leg is hung up after the notice has played.
+    /// Whether to hang up on the caller once the audio in `notice` has finished playing.
     leaves: bool,
 }
 
@@ -141,7 +141,8 @@ impl Caller {
         }
     }
 
-    /// Returns the next frame for a caller who is not talking to an agent: a notice, an announcement or hold music.
+    /// Returns the next 20 ms of audio for a caller who is not talking to an agent: a notice, a queue announcement or
+    /// hold music.
     fn alone(&mut self, music: &[i16]) -> Frame {
         let mut frame = [0; FRAME];
         let mut words = [&mut self.notice, &mut self.announcement]
@@ -168,7 +169,8 @@ struct Call {
     rung: BTreeSet<AgentId>,
     /// The number of callback attempts so far.
     dials: u8,
-    /// The semaphore permit that counts this call toward the limit on open callbacks, if it holds one.
+    /// The semaphore permit that counts this call toward the limit on open callbacks, or `None` if the call is not
+    /// counted.
     callback_slot: Option<OwnedSemaphorePermit>,
     recording: Vec<i16>,
     recording_at_ms: u64,
@@ -233,7 +235,7 @@ impl Call {
         }
     }
 
-    /// Enforces the limit on open callbacks, then updates the caller's prompts.
+    /// Enforces the limit on open callbacks, then queues any announcements that the caller should hear.
     ///
     /// A callback is offered only while the bridge is below the limit, and counts toward the limit once the caller
     /// presses the callback key. A callback that the cluster has already recorded is placed regardless of the limit.
@@ -307,7 +309,7 @@ impl Call {
             .any(|(seat, leg)| seat.role == role && leg.is_there())
     }
 
-    /// Receives, mixes and sends one 20 ms frame for every leg.
+    /// Receives, mixes and sends 20 ms of audio for every participant in the call.
     fn tick(&mut self) {
         self.agents.values_mut().for_each(|(_, leg)| leg.listen());
         let there = self
@@ -382,8 +384,8 @@ impl Call {
     }
 }
 
-/// Returns whether an agent with `role` is connected to the call's audio. Picking up is not enough, because another
-/// agent may have accepted first.
+/// Returns whether an agent with `role` is connected to the call's audio. An agent who answers the phone is not
+/// connected until the cluster confirms it, because another agent may have answered first.
 fn is_in(role: SeatRole) -> bool {
     !matches!(role, SeatRole::Offered | SeatRole::Invited)
 }

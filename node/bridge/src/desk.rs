@@ -28,7 +28,7 @@ use super::rtp::{Peer, describe};
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 const TRIES: usize = 3;
 
-/// A newly connected softphone leg that is passed to its call.
+/// An agent's new browser softphone connection, sent from the HTTP handler to the task that runs the call.
 pub(super) struct Arrival {
     pub agent: AgentId,
     pub leg: Leg,
@@ -100,8 +100,8 @@ async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
     Ok((leg, answer))
 }
 
-/// Sends a command over rtpengine's "ng" control protocol and returns the SDP in the response. Retries reuse the
-/// cookie, so rtpengine deduplicates them.
+/// Sends a command over rtpengine's "ng" control protocol and returns the SDP in the response. Retries use the same
+/// request ID (cookie), so rtpengine runs the command only once.
 async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     socket.connect(bridge.rtpengine).await?;

@@ -9,13 +9,14 @@ use tokio::sync::watch;
 
 use super::rtp::{FRAME, Frame, Peer, Stream};
 
-/// The time without RTP packets after which a SIP leg fails.
+/// How long a SIP connection may go without RTP packets before it is considered failed.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// The time without RTP packets after which a SIP leg that is on hold fails.
+/// How long a SIP connection on hold may go without RTP packets before it is considered failed.
 const HOLD_MAX: Duration = Duration::from_secs(3_600);
-/// The time without RTP packets after which a softphone is assumed to be reloading. The caller then hears hold music.
+/// How long a browser softphone may go without sending RTP packets before its page is assumed to be reloading. The
+/// caller then hears hold music.
 const DESK_SILENCE: Duration = Duration::from_secs(2);
-/// The time without RTP packets after which a softphone leg fails.
+/// How long a browser softphone may go without sending RTP packets before its connection is considered failed.
 const DESK_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The state of a leg as reported by its signaling task.

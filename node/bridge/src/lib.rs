@@ -103,9 +103,9 @@ struct Bridge {
     sip: Sip,
     sounds: Sounds,
     rtpengine: SocketAddr,
-    /// For each call, the channel that passes new softphone legs to its task.
+    /// For each call, the channel that delivers agents' new softphone connections to the task that runs the call.
     calls: Mutex<HashMap<ConversationId, mpsc::Sender<desk::Arrival>>>,
-    /// One permit for each concurrent inbound call.
+    /// Limits the number of concurrent inbound calls to `--calls-max`. Each call holds one permit.
     caller_slots: Arc<Semaphore>,
     calls_max: usize,
     callback_slots: Arc<Semaphore>,

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 
 use super::BridgeArgs;
 
-/// The default request timeout. It must exceed the time for which a node holds a long poll for changes.
+/// The default timeout for requests to a node. It must be longer than the node's long-poll timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
-/// The timeout for uploading a recording. It must exceed the time that a model may take to transcribe it.
+/// The timeout for uploading a call recording. It must allow time for a speech model to transcribe the recording.
 const UPLOAD_MAX: Duration = Duration::from_secs(900);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(120);
@@ -136,8 +136,8 @@ impl Nodes {
             .await;
     }
 
-    /// Uploads a recording, retrying with backoff. It gives up after the period for which the cluster accepts
-    /// recordings of an ended call.
+    /// Uploads a call recording, retrying with backoff. Gives up after `CALL_RETENTION_MS`, because the cluster accepts
+    /// recordings for only that long after a call ends.
     pub(super) async fn upload(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<()> {
         let Ok(_room) = self.unsent.try_acquire_many(wav.len().try_into()?) else {
             bail!("the buffer for unsent recordings is full ({UNSENT_MAX_BYTES} bytes)");

@@ -13,12 +13,13 @@ pub(super) type Frame = [i16; FRAME];
 const PCMU: u8 = 0;
 /// The number of audio samples that are buffered before playback starts. This absorbs 60 ms of network jitter.
 const BUFFER_MIN: usize = 3 * FRAME;
-/// The number of buffered samples above which the oldest are dropped, so that a burst does not add lasting latency.
+/// The maximum number of audio samples in the jitter buffer. Beyond this, the oldest are dropped so that a burst of
+/// packets does not add lasting latency.
 const BUFFER_MAX: usize = 12 * FRAME;
-/// The reordering window in packets. A sequence number that is further behind means that the sender has restarted its
-/// numbering.
+/// The maximum number of packets by which an RTP packet can arrive out of order. A sequence number further behind means
+/// that the sender has restarted its numbering.
 const LATE_MAX: u16 = 50;
-/// The maximum number of packets that are read per frame.
+/// The maximum number of RTP packets read from the socket in each 20 ms audio frame.
 const READ_MAX: usize = 32;
 
 /// The remote endpoint of a stream, parsed from its session description (SDP, RFC 8866).
@@ -29,7 +30,8 @@ pub(super) struct Peer {
     keys: Option<u8>,
     /// The direction attribute for the SDP answer, such as `recvonly` for a `sendonly` offer.
     direction: &'static str,
-    /// For each offered stream, the `m=` line that rejects it, or `None` for the accepted audio stream.
+    /// One entry per media stream in the SDP offer: `None` for the accepted audio stream, or else the `m=` line that
+    /// rejects the stream.
     streams: Vec<Option<String>>,
 }
 

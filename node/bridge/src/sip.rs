@@ -26,7 +26,7 @@ use super::Bridge;
 use super::leg::{Leg, Signalled};
 use super::rtp::{Peer, describe};
 
-/// The maximum ring time, regardless of the queue's offer timeout.
+/// The maximum time to let a phone ring, even if the queue gives agents longer to accept a call.
 const RING_MAX: Duration = Duration::from_secs(60);
 /// The timeout for each step of notifying a phone that its transfer was accepted.
 const NOTIFY_MAX: Duration = Duration::from_secs(2);
@@ -81,7 +81,7 @@ fn of_sdp() -> Option<Vec<Header>> {
     Some(vec![Header::ContentType("application/sdp".into())])
 }
 
-/// A callback that takes over an inbound call after it has been answered.
+/// A function that takes over an inbound call after the bridge has answered it.
 pub(super) type OnCall = fn(&Arc<Bridge>, CallReport, Option<Leg>);
 
 pub(super) async fn serve(bridge: Arc<Bridge>, on_call: OnCall, mut requests: TransactionReceiver) {
@@ -110,8 +110,8 @@ async fn take(bridge: Arc<Bridge>, on_call: OnCall, mut request: Transaction) ->
     Ok(request.reply(status).await?)
 }
 
-/// Answers an INVITE immediately, without consulting the cluster. An answered call needs no state in Kamailio, and
-/// carriers do not time it out.
+/// Answers an inbound call (a SIP INVITE) immediately, without consulting the cluster. Once the call is answered,
+/// Kamailio keeps no state for it and the carrier does not time it out while the caller waits.
 async fn answer(bridge: Arc<Bridge>, on_call: OnCall, mut invite: Transaction) -> Result<()> {
     let Some(peer) = Peer::read(&invite.original.body) else {
         return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
@@ -182,7 +182,7 @@ pub(super) fn ring(bridge: &Arc<Bridge>, (from, to): (&str, &str), is_agent: boo
     Ok(leg)
 }
 
-/// The SIP signaling task of one leg.
+/// The task that handles SIP signaling for the connection to one call participant.
 struct Line {
     bridge: Arc<Bridge>,
     tell: watch::Sender<Signalled>,
@@ -218,8 +218,8 @@ impl Line {
         }
     }
 
-    /// Handles dialog events until either side hangs up. Failed replies are ignored, because their requests have timed
-    /// out.
+    /// Handles SIP dialog events until either side hangs up. A failure to reply to a request is ignored, because it
+    /// means that the request has timed out.
     async fn follow(&self, dialog: InviteDialog, mut changes: DialogStateReceiver) {
         let mut version = 1;
         loop {

@@ -15,7 +15,7 @@ const FORMAT: WavSpec = WavSpec {
     sample_format: SampleFormat::Int,
 };
 const NEEDED: [&str; 5] = ["music", "callback-offer", "callback-confirmed", "closed", "recorded"];
-/// The longest wait that is announced, in minutes.
+/// The longest estimated wait that can be announced to a caller, in minutes.
 const WAIT_MAX: u64 = 120;
 
 /// The samples of each sound, keyed by its file name without `.wav`.

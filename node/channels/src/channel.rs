@@ -84,17 +84,17 @@ pub trait Channel: Send + Sync {
 pub struct Capabilities {
     /// The kind of address that identifies customers on this channel.
     pub address_kind: AddressKind,
-    /// Whether the provider deduplicates by [`OutboundMessage::idempotency_key`]. If so, a message whose outcome is
-    /// unknown is sent again.
+    /// Whether the provider deduplicates by [`OutboundMessage::idempotency_key`]. If so, a message is sent again when
+    /// it is unknown whether the provider received it.
     pub idempotent: bool,
-    /// Whether messages have a subject, and replies and bounces identify their conversation, as in email. Otherwise the
-    /// address alone must identify the customer.
+    /// Whether the channel has email-style threads: messages have a subject, and replies and bounces identify their
+    /// conversation. If not, incoming messages are matched by the customer's address alone.
     pub threaded: bool,
     /// Whether the account can continue a live chat by email, by emailing replies to a customer who has left the page.
     pub email_continuity: bool,
     /// Whether messages are sent as SMS segments.
     pub sms: bool,
-    /// How long after a customer's last message the provider allows replies, in hours. `None` is unlimited.
+    /// The number of hours that the provider allows for replying to a customer's last message. `None` is unlimited.
     pub reply_window_hours: Option<u16>,
 }
 
@@ -106,7 +106,8 @@ impl Capabilities {
     }
 }
 
-/// The kind of address that a channel uses. It determines which contact field supplies the default address.
+/// The kind of address that a channel uses. It determines which field of the customer's contact details is the default
+/// recipient address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AddressKind {
     /// A user ID that is specific to the provider, such as a LINE user ID.
@@ -159,7 +160,8 @@ pub struct WebhookRequest<'a> {
     pub body: &'a [u8],
 }
 
-/// The content of an authenticated webhook request. Addresses need not be normalized yet.
+/// The messages and delivery receipts parsed from a provider's authenticated webhook request. The driver does not need
+/// to normalize their addresses.
 #[derive(Debug, Default)]
 pub struct WebhookPayload {
     /// The plain-text response to a provider's URL verification request. If it is set, the other fields are ignored.
@@ -168,7 +170,8 @@ pub struct WebhookPayload {
     pub messages: Vec<(InboundMessage, Vec<RemoteFile>)>,
     /// Status updates of outbound messages.
     pub receipts: Vec<DeliveryReceipt>,
-    /// The number of messages that were skipped because they have no sender. They are logged and counted as failed.
+    /// The number of inbound messages that were skipped because the payload named no sender. They are logged and
+    /// counted as failures.
     pub without_sender: usize,
 }
 

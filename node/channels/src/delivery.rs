@@ -1,7 +1,7 @@
-//! The event sink for outbound messages.
+//! The event consumer that sends outbound messages to messaging providers.
 //!
-//! Each channel account consumes the tenant's event feed, reusing the checkpoints, retry schedule and dead-lettering of
-//! [`webhooks`]. Each send attempt runs in its conversation's actor.
+//! Each channel account reads the tenant's event feed, reusing the checkpoints, retry schedule and dead-lettering of
+//! [`webhooks`]. Each send attempt runs in its conversation's actor (the task that serializes its work).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,8 @@ use webhooks::{DeliveryOutcome, Destination, OutboundEvent, deliver};
 
 use crate::outbound::ChannelSender;
 
-/// The event sink that sends outbound messages, with one subscription per channel account.
+/// The event consumer that sends outbound messages to messaging providers. It reads the tenant's event feed separately
+/// for each channel account.
 pub struct OutboundChannels {
     /// The per-tenant cache of event feed pages, shared with webhook delivery.
     pub pages: Arc<PerTenant<FeedCache>>,

@@ -48,7 +48,7 @@ pub enum ParsedEmail {
     Message(Box<InboundMessage>),
     /// A bounce of an outbound email. Contains the original message's conversation and sequence number, and the reason.
     Bounce(ConversationId, Seq, String),
-    /// An email that needs no action: one from the mailbox itself, a delay notification or a read receipt.
+    /// An email that needs no action: a delay notification, a read receipt, or an email that the mailbox itself sent.
     Ignored,
 }
 
@@ -177,8 +177,8 @@ fn strip_reply_prefixes(subject: &str) -> &str {
     rest
 }
 
-/// Returns the category of a machine-generated email, or `None` if it appears to be written by a person. Detection uses
-/// RFC 3834 and common nonstandard headers.
+/// Returns why an email appears to be machine-generated, or `None` if a person appears to have written it. Detection
+/// uses RFC 3834 and common nonstandard headers.
 fn auto_reply_reason(sender: &str, header: &impl Fn(&str) -> String) -> Option<&'static str> {
     let is = |name: &str, words: &[&str]| {
         let value = header(name).to_lowercase();

@@ -1,5 +1,5 @@
-//! The `http` channel driver, for messaging providers and SMS gateways whose webhooks and API are described by the CEL
-//! expressions of an [`HttpService`].
+//! The `http` channel driver, a generic adapter for messaging providers and SMS gateways. The CEL expressions in an
+//! [`HttpService`] define how to parse the provider's webhooks and call its API.
 
 #[cfg(test)]
 mod tests;
@@ -102,7 +102,8 @@ struct ReceiptMapping {
 struct HttpChannel {
     content: ContentSupport,
     idempotent: bool,
-    /// The rate limit, as the minimum interval between requests and the earliest time of the next one.
+    /// The state of the rate limiter: the minimum interval between requests, and the earliest time for the next
+    /// request.
     pace: Option<(Duration, Mutex<Instant>)>,
     allowed_file_hosts: Vec<String>,
     secrets: Value,
@@ -233,7 +234,8 @@ impl HttpChannel {
         }
     }
 
-    /// Returns the variables of the `send` expressions, except for `secrets`.
+    /// Returns the variables that the `send` CEL expressions can use to build the request for `message`. The `secrets`
+    /// variable is not included.
     fn send_variables(message: &OutboundMessage) -> Vec<(&'static str, Value)> {
         let mut part = json!({ "number": message.part.number, "of": message.part.count });
         if let Some(segment) = &message.part.sms {
@@ -445,8 +447,10 @@ fn is(when: Option<&Mapping>, over: &[(&str, &Value)]) -> bool {
     when.is_none_or(|when| when.of(over) == Ok(Value::Bool(true)))
 }
 
-/// Flattens a webhook body by applying each step's expression in turn. Returns the innermost items, each with its
-/// ancestors, outermost first.
+/// Extracts the events from a provider's nested webhook body. Each expression in `steps` selects a list within each
+/// item that the previous one selected.
+///
+/// Returns the innermost items. Each is paired with the items that enclose it, outermost first.
 fn events(steps: &[Mapping], body: &Value) -> Vec<PayloadItem> {
     let mut items: Vec<PayloadItem> = vec![(body.clone(), Vec::new())];
     for step in steps {

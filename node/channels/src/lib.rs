@@ -191,7 +191,7 @@ pub async fn receive(
     Ok(conversation)
 }
 
-/// Classifies an inbound message with the tenant's routing rules.
+/// Applies the tenant's routing rules to choose a queue for an inbound message.
 ///
 /// If no rule matches and there is no fallback, uses the first queue that has an agent for the message's channel, or
 /// else the first queue. Fails with `no_queue` only if the tenant has no queues.
@@ -260,10 +260,10 @@ fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text:
     }
 }
 
-/// Withdraws a customer's consent to the campaigns of `account`.
+/// Withdraws a customer's consent to the outbound campaigns that use the channel account `account`.
 ///
-/// Returns `true` if this stops all of the account's campaigns. Returns `false` if the account has no campaigns, or if
-/// one has no consent field. An agent must then handle the opt-out.
+/// Returns `true` if this stops all of those campaigns for the customer. Returns `false` if there are none, or if one
+/// of them has no consent field. In that case, an agent must handle the opt-out.
 async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
     let tenant = customer.tenant;
     let IdentityKind::Customer(known) = &customer.who else {
@@ -291,7 +291,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     Ok(others.is_empty())
 }
 
-/// Returns whether `from` is the address of an external participant in the conversation.
+/// Returns whether `from` is the address of an external participant: a third party who was added to the conversation.
 async fn is_external_participant(
     state: &AppState,
     tenant: TenantId,
@@ -330,7 +330,7 @@ async fn attachment_sizes(
     }
 }
 
-/// Rich content that only some channels can show.
+/// Message content that only some channels can display: a location or a sticker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct RichContent {
@@ -401,5 +401,6 @@ impl Account {
     }
 }
 
-/// A cache of the channels that have received webhook requests, by tenant and account name.
+/// A cache of channel instances, keyed by tenant and account name. It avoids rebuilding a channel for every inbound
+/// webhook.
 pub type ChannelCache = ResourceCache<ActiveChannel>;

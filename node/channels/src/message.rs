@@ -1,4 +1,4 @@
-//! The messages that channels exchange with the rest of the node, and their conversion to what a channel supports.
+//! Inbound and outbound message types, and the conversion of outbound content into a form that a channel supports.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use text::sms;
 
 use crate::RichContent;
 
-/// The failure reason for a rich message that leaves nothing to send, such as a sticker for another provider.
+/// The failure reason used when a channel can send none of a message's content, such as a sticker meant for another
+/// provider.
 const NO_CONTENT: &str = "the message has no content that this channel supports";
 /// The maximum length in characters of text that accompanies a location or a sticker. This is LINE's limit.
 const CAPTION_CHARS: usize = 100;
@@ -56,19 +57,20 @@ pub struct OutboundMessage {
     pub file: Option<OutboundFile>,
     /// Whether a bot or the system wrote the message.
     pub is_automatic: bool,
-    /// Whether the message starts the conversation.
+    /// Whether this is the first message of the conversation, so that the customer has not written yet.
     pub is_unsolicited: bool,
-    /// The recipient's name, if the recipient is an external participant and not the customer.
+    /// The recipient's name if the recipient is an external participant (a third party in the conversation). `None` for
+    /// the customer.
     pub external: Option<String>,
     /// The conversation's text attributes, such as `subject`. They are filled in just before sending.
     pub attributes: BTreeMap<String, String>,
     /// The customer's Web Push subscription. It is filled in just before sending.
     pub push_subscription: Option<PushSubscription>,
-    /// The position of this part within a long message that was split.
+    /// The position of this message in the sequence, if a long text was split into several messages.
     pub part: MessagePart,
 }
 
-/// The position of an [`OutboundMessage`] among the parts of a split text.
+/// The position of an [`OutboundMessage`] in the sequence of messages that a long text was split into, such as 2 of 3.
 #[derive(Clone, Debug)]
 pub struct MessagePart {
     /// The number of this part, starting at 1.
@@ -198,7 +200,7 @@ fn split_text(text: &str, max_chars: Option<usize>) -> Vec<String> {
 
 #[cfg(test)]
 impl OutboundMessage {
-    /// Returns a plain message as entry 3 of conversation 42.
+    /// Returns a plain-text message for tests, with conversation ID 42 and sequence number 3.
     pub(super) fn example(to: &str, text: &str) -> Self {
         Self {
             conversation: ConversationId(42),
@@ -221,7 +223,8 @@ impl OutboundMessage {
     }
 }
 
-/// The content that a channel can send. Anything else is converted to text first.
+/// The kinds of content that a channel can send, and their size limits. Unsupported content is converted to text before
+/// sending.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ContentSupport {
     /// The maximum length of a message, in characters. Longer texts are split. `None` is unlimited.

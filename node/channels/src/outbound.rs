@@ -36,10 +36,11 @@ const RECORD_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The lifetime of an attachment's download link, in seconds.
 const FILE_LINK_TTL_S: u64 = 7 * 24 * 3_600;
 
-/// How long delivery to an external participant is retried. It is limited because the conversation's later messages
-/// wait behind it.
+/// How long to retry delivery to an external participant (a third party in the conversation). Retries are limited
+/// because they block the conversation's later messages.
 const EXTERNAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
-/// The name that external participants see for a customer whose name is unknown or would reveal an address.
+/// The customer name shown to third parties in a conversation when the real name is unknown or looks like an email
+/// address or phone number.
 const FALLBACK_SENDER_NAME: &str = "Customer";
 
 /// A sender that delivers the outbound messages of one channel account and records the results.
@@ -49,10 +50,11 @@ pub struct ChannelSender {
     tenant: TenantId,
     name: String,
     capabilities: Capabilities,
-    /// The channel, or the reason that the account's settings or secrets are invalid. Every message then fails with
-    /// this reason.
+    /// The channel to send with, or an error if the account's settings or secrets are invalid. In that case, every
+    /// message fails with this error.
     active: Result<ActiveChannel, String>,
-    /// The progress of partially delivered events, by event number and recipient.
+    /// The delivery state of each message that has not yet reached all of its recipients, keyed by event number and
+    /// recipient. It keeps retries from sending duplicates.
     tried: Mutex<HashMap<(u64, ChannelAddress), SendAttempt>>,
 }
 
@@ -119,7 +121,8 @@ impl ChannelSender {
         self.outbound_messages_when(event, false)
     }
 
-    /// Returns whether this account would have to send the event if the customer left the live chat without reading it.
+    /// Returns whether this account would forward the message in `event` by email or push notification if the customer
+    /// left the live chat without reading it.
     pub fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
         let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
         follows_chats && !self.outbound_messages_when(event, true).is_empty()
@@ -235,10 +238,11 @@ impl ChannelSender {
         name.unwrap_or_else(|| FALLBACK_SENDER_NAME.to_owned())
     }
 
-    /// Returns the address at which the customer should receive a message, if any.
+    /// Returns the address to send a message to the customer at, or `None` if it does not need to be sent through a
+    /// channel account.
     ///
-    /// This is the address that the customer last wrote from. For a customer who left a live chat without reading the
-    /// message, it is their push subscription or email address.
+    /// Normally, this is the address that the customer last wrote from. If the customer left a live chat without
+    /// reading the message, it is their push subscription or email address.
     fn customer_at(
         &self,
         tenant: &Tenant,
@@ -313,8 +317,8 @@ impl ChannelSender {
         DeliveryOutcome::Delivered
     }
 
-    /// Sends a message to one recipient and records the result. An error asks for a retry, with the reason and the minimum delay in
-    /// milliseconds.
+    /// Sends a message to one recipient and records the result. If the attempt should be retried, returns an error with
+    /// the reason and the minimum delay in milliseconds.
     async fn send_to(&self, going: &OutboundMessage) -> Result<(), (String, u64)> {
         let mut parts = Vec::new();
         let result = match &self.active {
@@ -353,8 +357,8 @@ impl ChannelSender {
         Ok(())
     }
 
-    /// Converts a message to content that the channel supports and splits it into parts. An error is the final result
-    /// of this attempt.
+    /// Converts a message to content that the channel supports, and splits it if it is too long. On failure, returns
+    /// the `SendResult` to report for this attempt.
     async fn prepare(
         &self,
         active: &ActiveChannel,
@@ -384,8 +388,10 @@ impl ChannelSender {
             .map_err(SendResult::Rejected)
     }
 
-    /// Sends the parts of a split message in order, and stops at the first that is not accepted. On success, the result
-    /// holds the provider's message ID of the last part, and the IDs of the earlier parts are appended to `ids`.
+    /// Sends the parts of a split message in order, stopping if the provider does not accept one.
+    ///
+    /// On success, returns the provider's message ID for the last part, and appends the IDs of the earlier parts to
+    /// `ids`.
     async fn send_parts(&self, active: &ActiveChannel, parts: &[OutboundMessage], ids: &mut Vec<String>) -> SendResult {
         for message in parts {
             match active.channel.send(message).await {
@@ -413,7 +419,7 @@ impl ChannelSender {
         message.push_subscription = view.features.push_subscription.clone();
     }
 
-    /// Reads a file from the shard, or downloads it if it is in an object store.
+    /// Reads an attachment's content from the shard's storage, or downloads it if it is kept in an object store.
     async fn file_content(&self, file: &OutboundFile) -> Result<Vec<u8>, String> {
         if let Ok(Some(content)) = self.pages.file(file.file) {
             return Ok(content);
@@ -434,8 +440,8 @@ impl ChannelSender {
         url.ok_or_else(|| format!("no download link is available yet for the file {}", file.name))
     }
 
-    /// Marks an event's messages as failed after a crash interrupted sending, so that the outcome is unknown. A message
-    /// to the customer that is already recorded as accepted is left unchanged.
+    /// Marks an event's messages as failed when a crash interrupted sending and it is unknown whether they were sent.
+    /// The customer's copy is left unchanged if the provider is known to have accepted it.
     pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
         for going in self.outbound_messages(event) {
             if going.external.is_some() || !self.is_taken(&going) {

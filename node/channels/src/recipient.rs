@@ -1,4 +1,4 @@
-//! Finds the channel account and the address for a conversation that staff start.
+//! Chooses the sending channel account and the customer's address when staff start an outbound conversation.
 
 use std::collections::BTreeSet;
 
@@ -166,7 +166,8 @@ async fn choose_account(
     })
 }
 
-/// Returns the address from the conversation's attributes, the customer's profile or the customer ID, in this order.
+/// Looks up the customer's address for an outbound conversation. Tries the conversation's attributes, then the
+/// customer's profile, then the customer ID.
 fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) -> Result<String, Problem> {
     let field = match kind {
         AddressKind::Email => Some(EMAIL),

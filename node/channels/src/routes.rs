@@ -1,4 +1,4 @@
-//! The webhook endpoint at which providers deliver inbound messages and delivery receipts.
+//! The webhook endpoint that messaging providers call to deliver inbound messages and delivery receipts.
 
 use std::sync::Arc;
 
@@ -26,8 +26,8 @@ use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFil
 use crate::registry::ActiveChannel;
 use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_status};
 
-/// The conversation attribute that holds the end of the provider's reply window, in Unix milliseconds. The agent
-/// workspace displays it.
+/// The conversation attribute that holds the provider's deadline for replying to the customer, in Unix milliseconds.
+/// The agent workspace displays it.
 const REPLY_DEADLINE: &str = "answer_until_ms";
 
 /// Returns the routes for webhooks from messaging providers.
@@ -187,8 +187,8 @@ async fn process_payload(
     Ok(StatusCode::OK.into_response())
 }
 
-/// Decodes a query string. SMS gateways encode the `text` parameter in the character set that the `charset` parameter
-/// names.
+/// Decodes a query string into name-value pairs. The `text` parameter is decoded with the character set given in
+/// `charset`, as SMS gateways require.
 fn parameters(query: &str) -> Vec<(String, String)> {
     let parts = query.split('&').filter(|part| !part.is_empty());
     let parts = parts.map(|part| part.split_once('=').unwrap_or((part, "")));

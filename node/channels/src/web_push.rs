@@ -141,8 +141,8 @@ impl WebPushChannel {
 
 #[async_trait]
 impl Channel for WebPushChannel {
-    /// Accepts quick replies and locations so that they are not converted to text. A notification shows only the text
-    /// or the file name.
+    /// Declares support for quick replies and locations, to keep them from being appended to the notification's text. A
+    /// notification shows only the message text or the file name.
     fn content(&self) -> ContentSupport {
         ContentSupport {
             choices_max: usize::MAX,

@@ -37,8 +37,7 @@ use crate::{registry, web_push};
 
 /// The lifetime of a visitor token, in seconds.
 const TOKEN_TTL_S: u64 = 3_600;
-/// How long after its expiry a visitor token can still be exchanged for a new one with the same customer ID, in
-/// seconds.
+/// The grace period for renewing an expired visitor token, in seconds. Renewal keeps the visitor's customer ID.
 const RENEWAL_WINDOW_S: u64 = 30 * 24 * 3_600;
 
 /// Returns the routes for widget settings, visitor tokens and Web Push subscriptions.
@@ -89,7 +88,7 @@ pub struct VisitorToken {
     pub expires_at_ms: u64,
 }
 
-/// A cache of widgets and their availability.
+/// A cache of each chat widget's settings and the current agent availability.
 pub type WidgetCache = ResourceCache<WidgetResponse>;
 
 /// Returns the ID of the key that signs a tenant's visitor tokens.
@@ -232,8 +231,8 @@ pub async fn issue_visitor_token(
     }))
 }
 
-/// Applies a single customer's rate limit to all token requests from one IP address, so that creating new visitors
-/// cannot bypass it.
+/// Rate-limits visitor token requests by IP address. Each address gets the allowance of one customer, so creating new
+/// visitors cannot bypass the limit.
 fn check_rate_limit(
     state: &AppState,
     tenant: TenantId,
@@ -262,7 +261,8 @@ struct PreviousVisitorClaims {
     exp: u64,
 }
 
-/// Returns the customer ID in a visitor token, if the token was signed with `key` and is within the renewal window.
+/// Returns the customer ID in a visitor token, or `None` if the token was not signed with `key` or expired too long ago
+/// to renew.
 fn previous_visitor(token: &str, key: &TenantKey) -> Option<String> {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_aud = false;

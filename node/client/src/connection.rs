@@ -21,10 +21,10 @@ use protocol::limits::FRAME_MAX_BYTES;
 
 type Socket = WebSocketStream<TcpStream>;
 
-/// The initial upper bound of the reconnect delay. It doubles each time that all nodes have failed once.
+/// The initial upper bound of the reconnect delay. It doubles after each round of failed attempts to reach every node.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
-/// The number of conversations for which the client remembers the last received entry. Above this limit, it forgets the
-/// conversations that are no longer assigned to it.
+/// The soft limit on the number of transcript positions that the client remembers, one per conversation. Above it, the
+/// client forgets conversations that are no longer assigned to the agent.
 const CURSORS_MAX: usize = 512;
 
 struct Connection {
@@ -37,17 +37,19 @@ struct Connection {
     outbox: Outbox,
     cursors: BTreeMap<ConversationId, Seq>,
     agent_seq: Option<u64>,
-    /// The conversations received so far in `snapshot_part` frames. They are added to the next `snapshot` frame.
+    /// A buffer for an agent's conversation list while it arrives in several `snapshot_part` frames. The contents are
+    /// merged into the final `snapshot` frame.
     desk_parts: Vec<Conversation>,
     /// The token's subject, as reported in the `welcome` frame.
     subject: String,
-    /// Conversations that the application explicitly asked to follow.
+    /// The conversations whose transcripts the application explicitly subscribed to with a `follow` frame.
     followed: HashSet<ConversationId>,
     lost: VecDeque<ConversationId>,
     /// The epoch (fencing token) of each conversation assigned to this agent. It is added to commands that do not
     /// specify one.
     epochs: HashMap<ConversationId, Epoch>,
-    /// When to disconnect from a draining node, and the URL to connect to next. The node serves normally until then.
+    /// The time to disconnect and the URL to reconnect to, if the node has announced that it is shutting down. The node
+    /// serves requests normally until then.
     leave: Option<(Instant, Option<String>)>,
 }
 
@@ -285,8 +287,8 @@ impl Connection {
         }
     }
 
-    /// Queues a command and fills in its assignment epoch now, so that retries use the same epoch even if the
-    /// conversation is reassigned.
+    /// Queues a command for sending. The epoch (fencing token) of the agent's assignment is filled in now, so retries
+    /// keep it even if the conversation is reassigned.
     fn push(&mut self, mut frame: ClientFrame, reply: Reply) {
         if let Some((conversation, epoch)) = frame.owners_epoch_mut() {
             *epoch = epoch.or_else(|| self.epochs.get(&conversation).copied());

@@ -48,7 +48,7 @@ mod outbox;
 
 /// The maximum number of unacknowledged commands per client. Further commands fail with [`ClientError::TooMany`].
 pub const COMMANDS_WAITING_MAX: usize = 1_024;
-/// The capacity of a client's event channel. While it is full, the client stops reading from its socket.
+/// The capacity of a client's event channel. While the channel is full, the client stops reading from its socket.
 pub const EVENTS_WAITING_MAX: usize = 1_024;
 
 /// Connection options for a [`Client`].
@@ -65,20 +65,21 @@ pub struct ClientOptions {
     /// The number to give the first command. Commands are numbered for deduplication, so it must be greater than every
     /// number that was used before with the same `instance`.
     pub first_number: u64,
-    /// The sequence numbers that the application has already received. The node resumes after them instead of resending
-    /// the data.
+    /// The last sequence numbers that the application received in an earlier session. The node sends only the data that
+    /// follows them.
     pub resume: Resume,
     /// The timeout for one connection attempt, including the handshake.
     pub connect_deadline: Duration,
     /// The maximum backoff between connection attempts.
     pub pause_max: Duration,
-    /// How long the client waits without receiving anything before it reconnects. It sends a ping after each third of
-    /// this time.
+    /// The idle timeout: the client reconnects if it receives nothing for this long. On an idle connection, it sends
+    /// pings at intervals of one third of the timeout.
     pub silence_max: Duration,
 }
 
 impl ClientOptions {
-    /// Creates options with the default timeouts: 2 s to connect, at most 2 s of backoff, and 10 s without data.
+    /// Creates options with the default timeouts: a 2-second connection timeout, a maximum backoff of 2 seconds, and a
+    /// 10-second idle timeout.
     pub fn new(urls: Vec<String>, token: impl Into<String>, instance: u64) -> Self {
         Self {
             urls,
@@ -120,10 +121,12 @@ pub enum ClientEvent {
         conversation: ConversationId,
         /// The sequence number of the last entry that the client received.
         have: Seq,
-        /// The sequence number of the entry that should have come directly before the out-of-order entry.
+        /// The sequence number of the entry that directly precedes the out-of-order entry. The client did not receive
+        /// it.
         prev: Seq,
     },
-    /// The client stopped permanently, for example because its token was rejected or has expired.
+    /// The client stopped permanently and will not reconnect, for example because its token was rejected or has
+    /// expired.
     Refused {
         /// A stable, machine-readable error code, such as `token_expired`.
         code: String,
@@ -192,7 +195,8 @@ enum Instruction {
     Close,
 }
 
-/// The sender for a command's result. The command counts as unacknowledged until this value is dropped.
+/// The channel that returns a command's result to the application. Dropping it decrements the client's count of
+/// unacknowledged commands.
 #[derive(Debug)]
 struct Reply {
     to: Option<oneshot::Sender<Result<Ack, ClientError>>>,
@@ -277,7 +281,8 @@ impl Client {
         let _ = self.orders.send(Instruction::Say(frame));
     }
 
-    /// Starts a web chat as a customer and follows it. The acknowledgment contains the conversation's ID.
+    /// Starts a web chat as a customer and subscribes to its transcript. The acknowledgment contains the conversation's
+    /// ID.
     pub fn start(&self, attributes: BTreeMap<String, Attribute>, message: Option<&str>) -> PendingAck {
         let message = message.map(Text::plain);
         self.command(ClientFrame::Start {
@@ -290,10 +295,10 @@ impl Client {
         })
     }
 
-    /// Starts a web chat as a customer, to be handled later.
+    /// Starts a web chat for a customer who wants to be contacted later instead of waiting.
     ///
-    /// `schedule` delays queuing until a given time or until an agent is available. `callback` is the address, such as
-    /// a phone number, at which to call the customer back.
+    /// `schedule` delays queuing until a given time or until an agent is available. `callback` is the address to call
+    /// the customer back at, such as a phone number.
     pub fn start_later(
         &self,
         message: Option<&str>,
@@ -352,7 +357,7 @@ impl Client {
         self.say(ClientFrame::Typing { conversation, typing });
     }
 
-    /// Closes a conversation without recording a disposition.
+    /// Closes a conversation without recording a disposition (outcome code).
     pub fn close_conversation(&self, conversation: ConversationId) -> PendingAck {
         self.close_as(conversation, None, None)
     }
@@ -381,7 +386,7 @@ impl Client {
         })
     }
 
-    /// Signs the agent out, so that they receive no further offers.
+    /// Signs the agent out. No further conversations are offered to them.
     pub fn sign_out(&self) -> PendingAck {
         self.command(ClientFrame::SignOut { number: 0 })
     }
@@ -406,7 +411,7 @@ impl Client {
         })
     }
 
-    /// Ends the agent's wrap-up (after-conversation work) without setting a disposition.
+    /// Ends the agent's wrap-up (after-conversation work) without recording a disposition (outcome code).
     pub fn finish_wrap_up(&self, conversation: ConversationId, epoch: Epoch) -> PendingAck {
         self.command(ClientFrame::FinishWrapUp {
             number: 0,
@@ -439,7 +444,8 @@ impl Client {
         })
     }
 
-    /// Invites another agent to a conversation, with the role [`Role::Consult`] or [`Role::Conference`].
+    /// Invites another agent to join a conversation, either to advise privately ([`Role::Consult`]) or to talk with the
+    /// customer as well ([`Role::Conference`]).
     pub fn invite(&self, conversation: ConversationId, agent: AgentId, role: Role) -> PendingAck {
         self.command(ClientFrame::Invite {
             number: 0,
@@ -469,7 +475,8 @@ impl Client {
         })
     }
 
-    /// Leaves a conversation that this agent or supervisor joined as a participant.
+    /// Leaves a conversation that this agent or supervisor joined as an additional participant, rather than as its
+    /// assignee.
     pub fn leave(&self, conversation: ConversationId) -> PendingAck {
         self.command(ClientFrame::Leave {
             number: 0,
@@ -487,7 +494,7 @@ impl Client {
         })
     }
 
-    /// Completes a warm transfer. `to` is the participating agent who becomes the conversation's assignee.
+    /// Completes a warm transfer by reassigning the conversation to the agent `to`, who must already have joined it.
     pub fn complete_transfer(&self, conversation: ConversationId, to: AgentId) -> PendingAck {
         self.command(ClientFrame::CompleteTransfer {
             number: 0,
@@ -516,7 +523,7 @@ impl Client {
         })
     }
 
-    /// Ends a snooze early and returns the conversation to its queue.
+    /// Returns a snoozed conversation to its queue immediately, instead of at the scheduled time.
     pub fn cancel_schedule(&self, conversation: ConversationId) -> PendingAck {
         self.command(ClientFrame::Unsnooze {
             number: 0,

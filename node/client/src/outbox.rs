@@ -13,13 +13,13 @@ use tokio::time::Instant;
 use super::{ClientError, Reply};
 use protocol::frames::{Ack, ClientEnvelope, ClientFrame, ErrorFrame};
 
-/// How far the next command's number may run ahead of the oldest unanswered command. It keeps retries within the
-/// cluster's deduplication window.
+/// The maximum gap between the numbers of the oldest unanswered command and a newly sent one. The limit keeps retries
+/// within the cluster's deduplication window.
 pub(super) const SPAN_MAX: u64 = 48;
 const _: () = assert!((SPAN_MAX as usize) < routing::limits::IDEMPOTENCY_WINDOW);
 
-/// The key that groups commands which must be sent in order: their conversation, or `None` for all commands without
-/// one.
+/// The ordering key of a command: its conversation ID, or `None` if it has no conversation. Commands with the same key
+/// are sent one at a time.
 type Lane = Option<ConversationId>;
 
 #[derive(Debug)]
@@ -104,7 +104,8 @@ impl Outbox {
         self.out.values().filter_map(|out| out.repeat_at).min()
     }
 
-    /// Completes the acknowledged command and returns its frame, or `None` if it is not in flight.
+    /// Passes an acknowledgment to the caller that is waiting for it, and removes the command from the queue. Returns
+    /// the command's frame, or `None` if no such command is in flight.
     pub(super) fn acknowledged(&mut self, ack: Ack) -> Option<ClientFrame> {
         let out = self.out.remove(&ack.id)?;
         self.busy.remove(&out.frame.conversation());

@@ -20,9 +20,11 @@ use protocol::frames::RequestedPresence;
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
 use protocol::token::Role;
 
-/// How long an agent waits for a silent customer before closing the conversation, after the first two replies.
+/// How long a simulated agent waits for the customer to answer its first or second reply before closing the
+/// conversation.
 const SILENCE_EARLY: Duration = Duration::from_secs(25);
-/// How long an agent waits for a silent customer before closing the conversation, from the third reply on.
+/// How long a simulated agent waits for the customer to answer its third or later reply before closing the
+/// conversation.
 const SILENCE_LATE: Duration = Duration::from_secs(9);
 
 /// How long a transferred conversation is reserved for the target agent, in milliseconds.
@@ -175,7 +177,7 @@ impl Desk<'_> {
         }
     }
 
-    /// Resumes the offers, conversations and wrap-ups that the server reports for the agent on connecting.
+    /// Resumes work on the offers and conversations that the server lists for this agent when it connects.
     /// Conversations that the agent is already handling are left unchanged.
     fn take_over(&mut self, conversations: Vec<Conversation>) {
         for frame in conversations {
@@ -328,7 +330,8 @@ impl Desk<'_> {
         self.fixture.done(self.client.command(frame)).await.is_ok()
     }
 
-    /// Responds to an offer. About 88% of offers are accepted, 8% are declined, and 4% are left to expire.
+    /// Decides at random how the simulated agent responds to an offered conversation. About 88% are accepted, 8% are
+    /// declined, and 4% are left to expire.
     async fn decide(&mut self, conversation: ConversationId, epoch: Epoch) {
         let hurry = self.fixture.draining.is_cancelled();
         // A rejection means that the offer has ended. The outcome arrives as a frame.

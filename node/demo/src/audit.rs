@@ -19,8 +19,8 @@ use protocol::token::Role;
 /// The delay between the end of a conversation and the verification of its transcript.
 const READ_AFTER: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The delay before retrying a rate-limited request. All reads use one supervisor's token, so they can exceed its
-/// limit.
+/// The delay before retrying a rate-limited request. All transcript reads share one supervisor token, so they can hit
+/// that user's rate limit.
 const TOO_FAST: Duration = Duration::from_millis(100);
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
@@ -45,7 +45,8 @@ impl Auditor {
         })
     }
 
-    /// Verifies conversations as they end. Runs until the task is aborted.
+    /// Checks each conversation's transcript for lost or duplicated messages shortly after the conversation ends. Runs
+    /// until the task is aborted.
     pub(super) async fn run(&self) {
         loop {
             while let Some(conversation) = self.fixture.tracker.next_to_read(READ_AFTER) {
@@ -58,7 +59,8 @@ impl Auditor {
         }
     }
 
-    /// Verifies all conversations that are still tracked, and returns the IDs of the running nodes.
+    /// Checks the transcripts of all remaining conversations for lost or duplicated messages. Returns the IDs of the
+    /// nodes that are running.
     pub(super) async fn verify_remaining(&self) -> Result<Vec<u64>> {
         for conversation in self.fixture.tracker.not_read() {
             self.read_back(conversation).await?;

@@ -26,10 +26,12 @@ const FIRST: u64 = 4;
 const CUSTOMERS_MAX: usize = 200;
 /// The maximum time that a simulated customer stays in a conversation.
 const STAY_MAX: Duration = Duration::from_secs(180);
-/// The minimum time that a customer waits for an agent, in milliseconds. The maximum is three times as long.
+/// The minimum time that a simulated customer waits for an agent before leaving, in milliseconds. Each customer's limit
+/// is between one and three times this value.
 const PATIENCE_MS: u64 = 25_000;
 
-/// Spawns customers at an average rate of `per_minute` until the demo starts draining, then waits for them to finish.
+/// Spawns simulated customers at an average rate of `per_minute`. When the demo begins to shut down, stops spawning and
+/// waits for them to finish.
 pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
     let mut rng = SmallRng::from_os_rng();
     let run = rng.random::<u16>();
@@ -120,8 +122,8 @@ struct Chat<'a> {
     name: &'a str,
     lines: VecDeque<&'static str>,
     still_there: &'static str,
-    /// The sequence number of the latest node kill, if the customer has yet to send the message that measures its
-    /// failover delay.
+    /// Set when a node is killed, so that the customer sends an extra message to measure the failover delay. The value
+    /// counts the kills and keeps the message text unique.
     nudge: Option<u64>,
     thanks: Option<&'static str>,
     answered: bool,

@@ -57,7 +57,8 @@ pub(super) fn prepare(dir: &Path, fresh: bool) -> Result<File> {
     Ok(mark)
 }
 
-/// Deletes everything in the directory except the marker file, so that an interrupted attempt can be repeated.
+/// Deletes the contents of the demo's data directory. The marker file is kept, so the directory is still recognized as
+/// the demo's if deletion is interrupted.
 fn clear(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

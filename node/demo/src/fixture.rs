@@ -26,7 +26,7 @@ pub(super) struct Personas {
     pub played: Vec<String>,
     /// The ID and name of each simulated agent, by queue.
     pub members: BTreeMap<QueueId, Vec<(AgentId, String)>>,
-    /// The name of the agent that is reserved for the demo's user.
+    /// The name of the agent account that the person running the demo signs in as. This agent is not simulated.
     pub yours: String,
     /// The name of an agent who is a supervisor.
     pub supervisor: String,
@@ -44,7 +44,8 @@ pub(super) struct Fixture {
     pub tracker: Tracker,
     /// The activity log shown on the demo page.
     pub ticker: Ticker,
-    /// Incremented when a node is killed. Customers then send a message, so that the failover delay can be measured.
+    /// Incremented when a node is killed. Each simulated customer responds by sending a message, which measures the
+    /// failover delay.
     pub nudge: watch::Sender<u64>,
     /// Canceled when the demo begins to stop. No new customers arrive, and current ones finish their conversations.
     pub draining: CancellationToken,
@@ -101,7 +102,8 @@ impl Fixture {
     }
 }
 
-/// A client's event stream that also records reconnects and delivery gaps.
+/// A wrapper around a simulated client's event stream that records reconnects and missed transcript entries in the
+/// demo's statistics.
 pub(super) struct Connected {
     events: ClientEvents,
     lost_at: Option<Instant>,

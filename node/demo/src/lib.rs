@@ -71,7 +71,8 @@ use watch::{Nodes, SharedView};
 const SHARDS: u32 = 2;
 /// How long simulated customers have to finish their conversations when a timed demo stops.
 const CLOSING: Duration = Duration::from_secs(15);
-/// The `sub` claim of the token in the demo's chat link. The sample tenant routes this customer to the user's queue.
+/// The customer ID (`sub` claim) in the demo's chat link. The sample tenant routes this customer to the queue reserved
+/// for the person running the demo.
 const VISITOR: &str = "visitor";
 
 /// A function that applies a tenant file through a node's admin API and returns the tenant's ID. The CLI supplies its

@@ -22,7 +22,7 @@ use crate::practice::{Practice, PracticeOptions, customers};
 use runtime::clock::now_ms;
 
 const PAGE: &str = include_str!("page.html");
-/// The sample shop's HTML. To the cluster, the shop is a third-party website.
+/// The HTML of the sample shop, which stands in for a third-party website that embeds the chat widget.
 const SHOP: &str = include_str!("shop/index.html");
 /// The maximum number of activity log lines in one response.
 const LINES_MAX: usize = 120;
@@ -43,7 +43,7 @@ pub(super) struct Page {
     pub tokens: Arc<(String, String)>,
     /// The demo's start time in Unix milliseconds. An open page reloads when this value changes.
     pub began_ms: u64,
-    /// Creates the tenant of a practice session.
+    /// The function that creates a separate tenant for each practice session.
     pub load_tenant: TenantLoader,
 }
 
@@ -94,8 +94,8 @@ async fn index() -> impl IntoResponse {
     (headers, Html(PAGE))
 }
 
-/// Serves the sample shop with the widget from a responsive node. Its content security policy allows only the shop and
-/// the cluster.
+/// Serves the sample shop page, which loads the chat widget from a node that is currently up. Its content security
+/// policy allows only the shop and the cluster.
 async fn shop(State(page): State<Page>) -> impl IntoResponse {
     let up = page
         .view

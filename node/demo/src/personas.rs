@@ -19,7 +19,7 @@ use protocol::token::{KeyAlgorithm, TenantKey};
 const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
 /// The ID of the key that signs the demo's tokens.
 const KID: &str = "demo";
-/// The name of the queue that is reserved for the demo's user.
+/// The name of the queue reserved for the person running the demo.
 const YOURS: &str = "yours";
 
 /// Creates or updates the sample tenant, and returns its token issuer and staff. The signing key is stored in the

@@ -25,12 +25,13 @@ use crate::token_issuer::TokenIssuer;
 
 /// The built-in practice customers. The file also serves as an example in the documentation.
 const CUSTOMERS: &str = include_str!("../../../ops/practice.toml");
-/// The tenant file that supplies canned responses, tags and similar resources by default.
+/// The sample tenant file. Unless another file is given, practice sessions copy their canned responses, tags and
+/// similar resources from it.
 const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
 const KID: &str = "practice";
 /// The name of the supervisor account that observes a practice session.
 const COACH: &str = "the coach";
-/// The resource kinds that are copied from the template tenant.
+/// The kinds of resources that a practice session copies from an existing tenant file.
 const KINDS: [&str; 4] = [CannedResponse::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
 
 /// The script of a simulated customer: the opening message, answers to the agent's questions, and the reply or transfer
@@ -116,8 +117,8 @@ pub struct Practice {
     wanted: PracticeOptions,
 }
 
-/// Builds the tenant file for a practice session. Only the `practice` queue is staffed. The others are transfer
-/// targets.
+/// Builds the tenant file for a practice session. Only the `practice` queue has an agent. The other queues exist so
+/// that the trainee can transfer conversations to them.
 fn file(options: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     let like = match &options.like {
         Some(like) => like.clone(),

@@ -29,7 +29,7 @@ pub(super) struct Visitor {
     pub signed: BTreeMap<String, Attribute>,
     /// The customer's messages, in order. The first one starts the conversation.
     pub lines: Vec<&'static str>,
-    /// The message that the customer sends after a node is killed.
+    /// The extra message that the customer sends after a node is killed, to measure the failover delay.
     pub still_there: &'static str,
     /// The customer's final message.
     pub thanks: &'static str,
@@ -191,8 +191,8 @@ pub(super) fn language(attributes: &BTreeMap<String, Attribute>) -> Language {
     }
 }
 
-/// Returns an agent's reply number `n`, counted from 0. The text includes `agent`, so that no two agents send the same
-/// text.
+/// Returns the text of a simulated agent's `n`th reply, counting from 0. It includes the agent's name, so that no two
+/// agents send the same text.
 pub(super) fn answer(language: Language, n: usize, agent: &str) -> String {
     let lines: &[&str] = match language {
         Language::English => &[

@@ -18,7 +18,7 @@ pub(super) enum Kind {
     Started,
     /// A conversation was offered to an agent.
     Offered,
-    /// An offer ended without being accepted by its agent.
+    /// A conversation offer ended without the agent accepting it.
     OfferEnded,
     /// A conversation was assigned to an agent.
     Assigned,
@@ -74,7 +74,7 @@ impl Ticker {
         }
     }
 
-    /// Returns the newest lines whose ID is greater than `after`, oldest first. `most` limits the number of lines.
+    /// Returns up to `most` of the newest activity log lines with an ID greater than `after`, in chronological order.
     pub(super) fn after(&self, after: u64, most: usize) -> Vec<Line> {
         let lines = self.lines.lock();
         let fresh = lines.1.iter().filter(|line| line.id > after).count();

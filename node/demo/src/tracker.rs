@@ -1,4 +1,5 @@
-//! Counts what the simulated clients do and keeps a [`Ledger`] per conversation until its transcript has been verified.
+//! Statistics about the demo's simulated clients. Each conversation's acknowledged messages are kept in a [`Ledger`]
+//! until they have been compared with the stored transcript.
 //!
 //! A message is identified by its sender and text. The scenarios never repeat a sentence within a conversation.
 
@@ -13,7 +14,7 @@ use serde::Serialize;
 /// A message's sender and text, and its position in a transcript.
 pub(super) type StoredMessage = ((Side, String), Seq);
 
-/// A conversation that has not been verified yet.
+/// A conversation whose transcript has not yet been checked for lost or duplicated messages.
 #[derive(Debug, Default)]
 struct Tracked {
     ledger: Ledger<(Side, String), Seq>,
@@ -45,7 +46,7 @@ pub(super) struct Totals {
     pub lost: u64,
     /// The number of messages that were stored more than once.
     pub duplicated: u64,
-    /// The number of times that a client detected a gap between transcript entries and had to read again.
+    /// The number of times that a client detected a missing transcript entry and had to request it again.
     pub gaps: u64,
 }
 
@@ -54,12 +55,12 @@ pub(super) struct Totals {
 pub(super) struct Outage {
     /// The ID of the node that was killed.
     pub node: u64,
-    /// The time of the kill in Unix milliseconds.
+    /// The time when the node was killed, in Unix milliseconds.
     pub at_ms: u64,
-    /// The longest wait for an acknowledgment, in milliseconds, among commands pending at the kill or sent within five
-    /// seconds after it. Time before the kill is not counted.
+    /// The longest time that a command waited for its acknowledgment after the node was killed, in milliseconds. Only
+    /// commands that were already pending or were sent in the next five seconds count.
     pub longest_ack_ms: u64,
-    /// The number of acknowledgments measured for `longest_ack_ms`.
+    /// The number of acknowledged commands in the sample that `longest_ack_ms` is taken from.
     pub acknowledgements: u64,
     /// The number of clients that lost their connection and reconnected.
     pub disconnected: u64,
@@ -71,7 +72,8 @@ pub(super) struct Outage {
     since: Instant,
 }
 
-/// How long after a node is killed client delays are attributed to that kill.
+/// The length of the measurement period after a node is killed. Client delays in this period are attributed to the
+/// outage.
 const OUTAGE_WINDOW: Duration = Duration::from_secs(5);
 /// The maximum number of fault descriptions that are stored.
 const FAULTS_MAX: usize = 100;
@@ -90,7 +92,7 @@ struct State {
     per_second: VecDeque<(u64, u32)>,
 }
 
-/// The statistics and ledgers that all simulated clients share.
+/// The statistics and records of acknowledged messages, shared by all simulated clients.
 pub(super) struct Tracker {
     state: Mutex<State>,
     began: Instant,
@@ -197,7 +199,7 @@ impl Tracker {
         self.state.lock().totals.gaps += 1;
     }
 
-    /// Starts measuring the impact of killing `node`, replacing the previous outage.
+    /// Starts measuring how the loss of `node` affects clients. Discards the measurements of the previous outage.
     pub(super) fn outage_begins(&self, node: u64, at_ms: u64) {
         self.state.lock().outage = Some(Outage {
             node,
@@ -222,9 +224,10 @@ impl Tracker {
         }
     }
 
-    /// Records that `shard` has elected a new leader. `lost_by` is the ID of the previous leader. Returns the
-    /// milliseconds since that node was killed, or `None` if the election is unrelated to the last kill or already
-    /// recorded.
+    /// Records that `shard` has elected a leader to replace the node `lost_by`.
+    ///
+    /// Returns the milliseconds since that node was killed. Returns `None` if the election is already recorded or was
+    /// not caused by the latest outage.
     pub(super) fn elected(&self, shard: u32, lost_by: u64) -> Option<u64> {
         let mut state = self.state.lock();
         let outage = state.outage.as_mut().filter(|outage| outage.node == lost_by)?;
@@ -273,7 +276,8 @@ impl Tracker {
         history
     }
 
-    /// Dequeues the next conversation to verify, if at least the duration `ago` has passed since it ended.
+    /// Dequeues the next conversation whose transcript should be verified. Returns `None` if no queued conversation has
+    /// been closed for at least `ago`.
     pub(super) fn next_to_read(&self, ago: Duration) -> Option<ConversationId> {
         let mut state = self.state.lock();
         if state.to_read.front().is_some_and(|(at, _)| at.elapsed() >= ago) {
@@ -288,7 +292,8 @@ impl Tracker {
         self.state.lock().open.keys().copied().collect()
     }
 
-    /// Audits the transcript that each node returned and stops tracking the conversation.
+    /// Compares each node's copy of a transcript with the acknowledged messages, and records any that were lost or
+    /// duplicated. Then stops tracking the conversation.
     pub(super) fn compare(&self, conversation: ConversationId, answers: &[(u64, Vec<StoredMessage>)]) {
         let mut state = self.state.lock();
         let Some(tracked) = state.open.remove(&conversation) else {

@@ -92,7 +92,8 @@ struct Watch {
     was_alive: BTreeMap<u64, bool>,
     /// The last known leader and term of each shard, retained while the shard has no leader.
     led: BTreeMap<u32, (u64, u64)>,
-    /// The customer and phase last logged for each of the user's conversations, by conversation ID.
+    /// The customer and phase last written to the activity log for each conversation in the demo user's queue, by
+    /// conversation ID.
     yours_told: HashMap<String, String>,
 }
 
@@ -375,7 +376,8 @@ fn note_lag(nodes: &mut [NodeSeen]) {
     }
 }
 
-/// Returns each shard and log index at which two replicas report different digests.
+/// Detects diverged replicas. Returns the `(shard, log index)` pairs for which two replicas report different state
+/// digests.
 fn differing(nodes: &[NodeSeen]) -> Vec<(u32, u64)> {
     let mut digests: BTreeMap<(u32, u64), &str> = BTreeMap::new();
     let mut differing = Vec::new();

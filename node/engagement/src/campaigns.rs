@@ -32,7 +32,8 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The time that agents are assumed to spend on a conversation until the queue has measured it, in milliseconds.
+/// The assumed time that an agent spends on a conversation, in milliseconds. It is used to pace campaigns until the
+/// queue has a measured handle time.
 const DEFAULT_HANDLE_TIME_MS: u64 = 300_000;
 /// The retry delay when the queue that handles a campaign's replies has no spare capacity, in milliseconds.
 const BUSY_RETRY_MS: u64 = 5_000;
@@ -181,8 +182,8 @@ fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
     known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
 }
 
-/// Returns the minimum delay before the next message, so that the expected replies do not exceed the agents' spare
-/// capacity.
+/// Returns the minimum delay between campaign messages that keeps the expected replies within the agents' spare
+/// capacity. Fails with 429 if the reply queue is closed or at capacity.
 fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     if !room.open {
         return Err(retry_later(

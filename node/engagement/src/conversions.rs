@@ -139,8 +139,8 @@ async fn record_conversion(
     Ok(axum::Json(ConversionResponse { conversation }))
 }
 
-/// Returns the customer's answered conversations within the attribution window, newest first. Includes those under
-/// merged customer IDs.
+/// Returns the customer's answered conversations that are open or ended in the last seven days, newest first. Includes
+/// those of other customer IDs that were merged with this one.
 async fn recent_conversations(
     state: &AppState,
     tenant: TenantId,

@@ -114,8 +114,8 @@ pub struct EmailTranscriptRequest {
     pub address: Option<String>,
 }
 
-/// How long a customer's reply to an emailed transcript is added to the conversation that sent the email, in
-/// milliseconds.
+/// How long the customer has to reply to an emailed transcript, in milliseconds. The email is sent in a new outbound
+/// conversation, and a reply within this time reopens it.
 const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Emails the conversation's transcript to the customer.
@@ -305,7 +305,8 @@ impl ConversationExport {
         text
     }
 
-    /// Renders the conversation as a vCon. The customer is party 0, and is not listed as a party to notes and whispers.
+    /// Renders the conversation in vCon, the IETF's JSON format for conversations. The customer is party 0, and is left
+    /// out of the parties of staff-only notes and whispers.
     fn vcon(&self, name_of: impl Fn(AgentId) -> Option<String>) -> Value {
         let mut parties = vec![Party::Customer];
         let mut here = Vec::new();

@@ -26,13 +26,13 @@ use utoipa::ToSchema;
 /// The maximum number of concurrent requests from this node to one integration. Further requests fail immediately
 /// instead of queuing.
 const CONCURRENT_REQUESTS_MAX: usize = 16;
-/// The maximum number of cards that a lookup returns.
+/// The maximum number of records (cards) that one customer lookup in an external system returns.
 const CARDS_MAX: usize = 50;
-/// How long the semaphore that limits an integration's concurrent requests stays cached while unused. Must be longer
-/// than any request.
+/// The idle time before an integration's concurrency-limiting semaphore is evicted from the cache. It must exceed the
+/// duration of any request.
 const PERMITS_TTL: Duration = Duration::from_secs(600);
 
-/// A cache of integration clients. Clones share their entries.
+/// A cache of clients for external systems, such as CRMs. Clones share the same cache.
 #[derive(Clone)]
 pub struct Integrations {
     loaded: ResourceCache<IntegrationClient>,
@@ -116,8 +116,8 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
     Ok(Arc::new(system))
 }
 
-/// Returns the `customer` variable for integration expressions, and whether its email address or phone number is
-/// unverified.
+/// Builds the `customer` variable that an integration's expressions can read. Also returns whether the email address or
+/// phone number in it is unverified.
 ///
 /// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered.
 /// Customer-entered values are unverified, because a customer can enter another person's address.
@@ -194,7 +194,7 @@ impl IntegrationClient {
         })
     }
 
-    /// Returns whether the integration is configured to receive notes.
+    /// Returns whether the integration is configured to let agents write notes to the external system.
     pub fn accepts_notes(&self) -> bool {
         self.notes.is_some()
     }
@@ -216,7 +216,8 @@ impl IntegrationClient {
         }
     }
 
-    /// Sends the lookup request and returns the response body, or `None` if the lookup has no URL for this customer.
+    /// Looks up `customer` in the external system and returns the response body. Returns `None` if the integration's
+    /// settings produce no lookup URL for this customer.
     async fn ask(&self, customer: &Value) -> Result<Option<Value>, Problem> {
         let over = [("customer", customer), ("secrets", &self.secrets)];
         match self.lookup.address(&over) {

@@ -46,7 +46,7 @@ pub struct ChannelAccountSummary {
     pub email: bool,
     /// Whether the account sends SMS.
     pub sms: bool,
-    /// The state of the account's outbound delivery.
+    /// The current status of outbound message delivery through this account.
     pub state: WebhookState,
     /// The last error from the provider or mail server. `null` unless delivery is failing or has stopped.
     pub answer: Option<String>,
@@ -87,7 +87,7 @@ pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> 
     Ok(axum::Json(ChannelAccountList { channels }))
 }
 
-/// An external participant to add or remove.
+/// A request to add or remove an external participant: a third party in a conversation, such as a courier.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalParticipantBody {

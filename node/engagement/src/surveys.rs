@@ -67,8 +67,8 @@ pub struct SurveyAnswers {
 
 /// Returns the post-chat survey for a conversation.
 ///
-/// This is the first survey in name order that applies to the conversation's queue and is not delayed. There is no
-/// survey if no agent answered the conversation.
+/// If several surveys apply to the conversation's queue, the first in name order is returned. Surveys that are sent
+/// after a delay are excluded. There is no survey if no agent answered the conversation.
 ///
 /// # Errors
 ///
@@ -213,7 +213,7 @@ fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<Fee
     })
 }
 
-/// Records a survey response or an order for a conversation, and attributes it to the last assignee.
+/// Records a survey response or an order for a conversation, and credits it to the agent who was assigned last.
 pub(super) async fn record(
     state: &AppState,
     identity: &Identity,

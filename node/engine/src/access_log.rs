@@ -8,14 +8,15 @@ use routing::command::Principal;
 use routing::ids::{ConversationId, TenantId};
 use runtime::limits::ACCESS_LOG_DEDUP_WINDOW;
 
-/// The cache's capacity. Evicting a view early only causes one more audit record.
+/// The maximum number of recent transcript views to remember. Evicting one early is harmless: it only causes a
+/// duplicate audit record.
 const VIEWS_MAX: u64 = 100_000;
 
-/// A view of a conversation's transcript, as `(tenant, viewer, conversation)`.
+/// A record that a staff member viewed a conversation's transcript, as `(tenant, viewer, conversation)`.
 pub type ConversationAccess = (TenantId, Principal, ConversationId);
 
-/// A cache of the conversation views that this node recorded in the audit log within the last
-/// [`ACCESS_LOG_DEDUP_WINDOW`].
+/// A cache that prevents duplicate audit records when staff view the same conversation repeatedly. It remembers each
+/// view for [`ACCESS_LOG_DEDUP_WINDOW`].
 #[derive(Debug)]
 pub struct AccessLogDedup(Cache<ConversationAccess, ()>);
 

@@ -92,8 +92,8 @@ impl LlmClient<'_> {
         ))
     }
 
-    /// Adds the detected labels (language, intent and sentiment) to the attributes of the conversation that `start`
-    /// opens.
+    /// Detects the language, intent and sentiment of a conversation's first message, and adds these labels to the
+    /// attributes in `start`.
     ///
     /// A message that continues an open conversation reuses that conversation's labels. This saves a model call, and
     /// the routing rules see the same labels as for the first message.
@@ -125,7 +125,8 @@ impl LlmClient<'_> {
         }))
     }
 
-    /// Adds the labels detected in the first message. Attributes set by staff or by a token are not overwritten.
+    /// Detects the language, intent and sentiment of the first message, and stores them as conversation attributes.
+    /// Values set by staff or by the customer's token take precedence.
     async fn relabel(&self, start: &mut Start) {
         let has_room = start.attributes.len() + LABELS.len() <= ALL_ATTRIBUTES_MAX;
         let Some(text) = start
@@ -195,7 +196,8 @@ impl LlmClient<'_> {
         start.attributes.insert(LABELED.to_owned(), attribute(&record));
     }
 
-    /// Raises the priority that the routing rules assigned if the first message was labeled as angry.
+    /// Raises a new conversation's priority to `negative_sentiment_priority` if the language model classified its first
+    /// message as angry.
     pub(crate) fn escalate_priority(&self, start: &mut Start, given: &mut Classification) {
         let is_angry =
             start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELED);

@@ -27,20 +27,22 @@ use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
 use crate::bots::talk::{attribute, message_text};
 use crate::bots::turn::recent;
 
-/// The attribute for the model's summary. Agents write their own summary in `staff.summary`.
+/// The conversation attribute that holds the summary written by the language model. Agents write their own in
+/// `staff.summary`.
 const SUMMARY: &str = "staff.model_summary";
 /// The attribute that records which tags a model added, and the name of that model.
 const TAGGED: &str = "staff.model_tags";
-/// The instruction that follows the transcript. Without it, a small model would continue the conversation.
+/// The instruction appended to the transcript in a summary prompt. Without it, a small model would continue the
+/// conversation instead of summarizing it.
 const REQUEST: &str = "\n\nSummarize the conversation above.";
 const PAGE_SIZE: usize = 500;
 /// The maximum number of conversations per tenant that are processed concurrently.
 const CONCURRENT_CONVERSATIONS_MAX: usize = 4;
-/// The age in milliseconds after which a transcript entry is no longer analyzed, so that a slow language model can
-/// catch up.
+/// The maximum age of a transcript entry to analyze, in milliseconds. Older entries are skipped so that a slow language
+/// model can catch up.
 const AGE_MAX_MS: Millis = 10 * 60_000;
-/// The maximum number of attempts to hand a conversation's model calls to its actor (the task that serializes its work)
-/// while the actor is unavailable. Later conversations wait during these attempts.
+/// The maximum number of attempts to submit language model calls to a conversation's actor (the task that serializes
+/// its work). Later conversations are blocked during these attempts.
 const SUBMISSIONS_MAX: usize = 10;
 
 #[derive(Clone, Default)]
@@ -51,8 +53,8 @@ struct PendingWork {
     messages: Vec<Entry>,
 }
 
-/// The event consumer that runs an assistant's background language model tasks: summaries, tags and sentiment analysis.
-/// The calls for a conversation run in that conversation's actor.
+/// The event consumer that uses a language model to summarize and tag conversations and to analyze their sentiment.
+/// Each conversation's model calls run in its actor (the task that serializes its work).
 pub(crate) struct AssistantSink {
     pub core: Arc<dyn CommandExecutor>,
 }
@@ -121,7 +123,8 @@ impl AssistantSink {
         }
     }
 
-    /// Runs the pending model calls in the conversation's actor. Returns whether the model may have been called.
+    /// Runs a conversation's pending language model calls in its actor (the task that serializes its work). Returns
+    /// whether the model may have been called.
     async fn attend(
         &self,
         helper: &LlmClient<'_>,
@@ -183,7 +186,8 @@ impl LlmClient<'_> {
         self.settings.summaries || !self.settings.tags.is_empty()
     }
 
-    /// Returns the work that `entries` require, grouped by conversation.
+    /// Determines which conversations need a summary, tags or sentiment analysis because of the new transcript
+    /// `entries`.
     fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, PendingWork> {
         let mut due: BTreeMap<ConversationId, PendingWork> = BTreeMap::new();
         for entry in entries {

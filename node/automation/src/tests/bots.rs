@@ -1,4 +1,4 @@
-//! Tests of bot presence.
+//! Tests that a bot's sign-in status follows changes to its configuration.
 
 use routing::command::{Command, PresenceChange, Principal, Value};
 use routing::resources::{BOT_KIND, ResourceChange, ResourceContent, ResourceId};

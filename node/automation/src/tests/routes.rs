@@ -20,7 +20,8 @@ async fn put(rig: &TestNode, kind: &str, name: &str, resource: Value) {
     .ok();
 }
 
-/// Returns the current UTC day. Budgets reset at midnight, which tests must tolerate.
+/// Returns the number of UTC days since the Unix epoch. Tests use it to detect that the daily language model budget was
+/// reset at midnight.
 fn day() -> u64 {
     runtime::clock::now_ms() / 86_400_000
 }
@@ -220,7 +221,7 @@ async fn articles_work_without_a_model_and_internal_ones_are_hidden_from_custome
     assert_eq!(rig.get(&path, &supervisor()).await.ok()["text"], "open");
 }
 
-/// Tests a flow with one turn for each message in `said`, and returns the last response.
+/// Sends each message in `said` to a trial run of the bot flow defined by `steps`, and returns the last response.
 async fn tried(rig: &TestNode, steps: &Value, said: &[&str]) -> Value {
     let mut last = json!({ "attributes": { "staff.risk": "high" } });
     for text in said {

@@ -30,13 +30,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The time limit for one poll of a mailbox. The next poll fetches any remaining email.
 const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 const FETCH_BATCH_SIZE: usize = 50;
-/// The approximate age in seconds beyond which unread email is not imported.
+/// The approximate maximum age of unread email to import, in seconds.
 const AGE_MAX_S: u64 = 7 * 24 * 3_600;
 /// The headers that may contain the recipient's address.
 const RECIPIENT_HEADERS: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
 
-/// Polls the IMAP mailboxes of the tenants whose shard this node leads, pausing 10 seconds between rounds. Never
-/// returns.
+/// Polls IMAP mailboxes for new email forever, pausing 10 seconds between rounds. A tenant's mailboxes are polled only
+/// by the leader of its shard.
 pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     let mut troubles: HashMap<String, String> = HashMap::new();
     loop {
@@ -163,8 +163,8 @@ fn imap_date(unix_s: u64) -> String {
     format!("{}-{month}-{}", date.day, date.year)
 }
 
-/// Reconstructs the SMTP envelope from an email's headers, and returns `(recipient, sender)`. A plus address of the
-/// mailbox is preferred as the recipient.
+/// Reconstructs the SMTP envelope from an email's headers, and returns `(recipient, sender)`. If the headers list both
+/// `support@host` and a tagged form such as `support+tag@host`, the tagged form is the recipient.
 fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
     let words = RECIPIENT_HEADERS.iter().filter_map(|name| header_of(mail, name));
     let words = words.flat_map(|header| {

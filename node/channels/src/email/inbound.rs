@@ -16,7 +16,7 @@ use runtime::problem::Problem;
 use super::{ParsedEmail, read, split_plus_address};
 use crate::{is_permanent_error, receive, record_delivery_status};
 
-/// A mailbox with the tenant and the channel account that it belongs to.
+/// An email mailbox, together with the tenant and channel account that own it.
 #[derive(Clone, Debug)]
 pub(crate) struct TenantMailbox {
     pub tenant: TenantId,
@@ -33,13 +33,14 @@ pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
 pub struct MailboxCache(TtlCache<(), MailboxesByAddress>);
 
 impl MailboxCache {
-    /// Returns the mailboxes by address, at most [`runtime::limits::CACHE_TTL`] out of date, or `None` if the cluster is unavailable.
+    /// Returns all tenants' mailboxes by address, or `None` if the cluster is unavailable. The result is cached for up
+    /// to [`runtime::limits::CACHE_TTL`].
     pub(crate) async fn all(&self, state: &AppState) -> Option<MailboxesByAddress> {
         self.0.get_or_load((), Self::load(state)).await.ok()
     }
 
-    /// Returns the mailboxes like [`Self::all`], but reloads them if `address` is not cached. A stale cache would
-    /// otherwise permanently bounce email to a new mailbox.
+    /// Like [`Self::all`], but reloads the cache if it does not contain `address`. Otherwise, email to a newly created
+    /// mailbox would bounce.
     pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<MailboxesByAddress> {
         let cached = self.all(state).await?;
         if cached.contains_key(address) {

@@ -50,7 +50,7 @@ struct LmtpSession {
     state: AppState,
     boxes: Arc<MailboxCache>,
     sender: Option<String>,
-    /// The accepted recipients, each as its mailbox and the address from `RCPT TO`.
+    /// The recipients accepted so far. Each entry holds the matching mailbox and the address given in `RCPT TO`.
     to: Vec<(TenantMailbox, String)>,
 }
 

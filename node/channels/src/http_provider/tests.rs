@@ -9,7 +9,7 @@ use super::*;
 use crate::message::OutboundFile;
 use crate::registry::ActiveChannel;
 
-/// Returns the account of a sample configuration. The value of each secret is its name.
+/// Loads the channel account from the sample configuration `name`. Each secret is given its own name as a dummy value.
 fn account(name: &str) -> Account {
     let (_, text) = bundled_providers()
         .into_iter()
@@ -264,8 +264,8 @@ fn telegram_and_messenger_webhooks_are_parsed() {
     assert_eq!(texts(&said), [("9", "hi")]);
 }
 
-/// Guards against SSRF: a link from a customer must not be fetched, because the request would carry the account's
-/// token.
+/// Checks that attachments are downloaded only from allowed hosts (SSRF protection). Fetching a customer's link would
+/// leak the account's token.
 #[tokio::test]
 async fn downloads_are_limited_to_allowed_hosts() {
     let messenger = service("messenger");

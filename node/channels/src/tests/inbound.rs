@@ -1,5 +1,4 @@
-//! Tests that inbound messages on asynchronous channels are always accepted, and that channels without agents are
-//! reported.
+//! Tests that inbound email and SMS messages are always accepted, and that a channel with no agents produces a warning.
 
 use serde_json::{Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
@@ -18,7 +17,7 @@ async fn get(rig: &TestNode, rest: &str) -> Value {
     rig.admin("GET", &path(rest), None).await.ok()
 }
 
-/// Returns a node whose tenant has an SMS account and a mailbox. Its only agent handles only `web_chat`.
+/// Returns a test node whose tenant has an SMS account and a mailbox, but no agent who can handle either channel.
 async fn with_accounts() -> TestNode {
     let rig = crate::tests::rig().await;
     put(&rig, "resources/secret/key", json!({"value": "ours"})).await;

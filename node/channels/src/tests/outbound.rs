@@ -19,7 +19,7 @@ fn mailbox(paused: bool) -> Value {
     json!({"channel": "email", "paused": paused, "email": {"address": "help@shop.example", "smtp": "smtp://127.0.0.1:9"}})
 }
 
-/// Adds the account `gateway`, which identifies customers by Japanese phone numbers.
+/// Adds a channel account named `gateway`, which uses Japanese phone numbers as customer addresses.
 async fn add_gateway(rig: &TestNode, channel: &str) {
     put(rig, "secret/key", json!({"value": "ours"})).await;
     let gateway = json!({"channel": channel, "http": {
@@ -49,8 +49,7 @@ fn id_of(started: TestResponse) -> String {
     started.ok()["receipt"]["conversation"].as_str().unwrap().to_owned()
 }
 
-/// Returns the channel account and the recipient's address, separated by a space, if message `seq` is waiting to be
-/// sent.
+/// Returns the destination of message `seq` as `"ACCOUNT ADDRESS"`, or `None` if the message is not waiting to be sent.
 fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
     match state

@@ -14,10 +14,11 @@ use super::Customer;
 
 /// How long a customer who has been helped waits for the agent to say goodbye.
 const GOODBYE: Duration = Duration::from_secs(20);
-/// The reply time above which the customer deducts one star from the rating. A reply that takes more than twice as long
-/// costs two stars.
+/// The threshold for a slow reply. If the agent takes longer, the scripted customer's rating drops by one star, or by
+/// two if the agent takes more than twice as long.
 const SLOW: Duration = Duration::from_secs(45);
-/// The number of unhelpful replies that costs one star. After more than twice as many, the customer leaves.
+/// The number of unhelpful replies that lowers the scripted customer's rating by one star. The customer leaves after
+/// more than twice this number.
 const WRONG_MAX: u32 = 2;
 /// The range of a customer's simulated typing time, in milliseconds.
 const TYPING_MS: std::ops::Range<u64> = 1_500..4_000;
@@ -148,8 +149,8 @@ pub(super) async fn come(
 }
 
 impl Chat<'_> {
-    /// Runs the conversation until it ends. Returns whether it is already closed, and the comment to leave if the
-    /// customer was not helped.
+    /// Plays the scripted customer until they leave or the conversation is closed. Returns whether it was closed, and
+    /// the rating comment to use if the customer was not helped.
     async fn go(&mut self, events: &mut ClientEvents, told: &Coach) -> (bool, &'static str) {
         loop {
             let patience = match (self.helped, self.first_reply) {

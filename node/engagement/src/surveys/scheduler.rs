@@ -1,8 +1,9 @@
 //! Delayed surveys, which are sent hours or days after a conversation ends.
 //!
-//! The leader of the tenant's shard reads the event feed with that delay, and sends a survey link through a campaign
-//! for each conversation that ended. The feed position is stored in a replicated checkpoint, and each invitation uses
-//! its event's number as the idempotency key. A failover therefore neither skips nor repeats an invitation.
+//! The leader of the tenant's shard reads the event feed, lagging behind by the survey's delay. For each conversation
+//! that ended, it sends a survey link through a campaign. The feed position is stored in a replicated checkpoint, and
+//! each invitation uses its event's number as the idempotency key. A failover therefore neither skips nor repeats an
+//! invitation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,16 +38,17 @@ use crate::integrations;
 /// The maximum delay before a failed survey invitation is retried. It does not apply while waiting for the campaign's
 /// sending hours.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
-/// The number of feed items after which the checkpoint is written even though no conversation has ended.
+/// The maximum number of event feed items to read without saving the feed position. The position is also saved whenever
+/// a conversation ends.
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
-/// The number of event feed items, or of versions of a survey's configuration, that are read at once.
+/// The page size for reading the event feed and a survey's configuration history.
 const PAGE_SIZE: usize = 100;
-/// The maximum number of retries of a survey invitation after an internal error or while its conversation's actor is
-/// unavailable. Later invitations wait during these retries.
+/// The maximum number of times to retry a survey invitation after an internal error before skipping it. Later
+/// invitations are blocked during these retries.
 const RETRIES_MAX: u32 = 10;
 
-/// The event consumer that sends survey invitations some time after a conversation ends. Each invitation is sent by the
-/// actor of the surveyed conversation.
+/// The event consumer that sends survey invitations after a configured delay once a conversation ends. Each is sent
+/// from that conversation's actor (the task that serializes its work).
 pub(crate) struct DelayedSurveys {
     pub state: AppState,
 }
@@ -171,7 +173,7 @@ fn retry_delay(problem: &Problem, retries: &mut u32) -> Option<Duration> {
     }
 }
 
-/// Returns the time since which the survey has been configured as delayed, or `Millis::MAX` if it is not delayed.
+/// Returns the time when the survey was last switched to delayed delivery, or `Millis::MAX` if it is not delayed.
 ///
 /// Conversations that ended earlier were surveyed in the chat, so they get no invitation.
 async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
@@ -195,8 +197,8 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
     }
 }
 
-/// Returns the template values for an invitation: the link, and the customer's name and text fields. Unused values are
-/// omitted, because all values become conversation attributes.
+/// Returns the template values for a survey invitation: the link, and the customer's name and text fields. Each value
+/// is also stored as a conversation attribute, so customer data that the templates do not use is omitted.
 fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTreeMap<String, String> {
     let sources = campaign.subject.iter().chain([&campaign.text]);
     let templates: Vec<Template<'_>> = sources.filter_map(|source| Template::parse(source).ok()).collect();
@@ -307,7 +309,8 @@ impl InvitationSender {
         }))
     }
 
-    /// Sends the invitation, or skips it if it is rejected. Returns an error if a retry may succeed.
+    /// Sends a survey invitation, or skips it if it is permanently rejected, for example for lack of consent. Returns
+    /// an error if a retry may succeed.
     async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());

@@ -30,8 +30,8 @@ pub(crate) fn unknown() -> Problem {
 }
 
 impl SurveyToken {
-    /// Encodes the token as URL-safe Base64 of a truncated HMAC-SHA256 signature, the tenant ID, the conversation ID
-    /// and the survey name.
+    /// Signs the survey token and encodes it as URL-safe Base64. The encoded bytes are a truncated HMAC-SHA256
+    /// signature, the tenant ID, the conversation ID and the survey name.
     pub(crate) async fn signed(&self, state: &AppState) -> Result<String, Problem> {
         let Some(key) = state
             .query(self.tenant, query::ConversationKey(self.conversation))

@@ -1,5 +1,8 @@
-//! The actor of a signed-in or connected agent. It owns the agent's connections and presence lease, and sends the agent's notifications
-//! (offers, assignments, invitations, mentions) to those connections in order. Conversation messages do not pass through it.
+//! The actor of a signed-in or connected agent. It tracks the agent's connections, and marks the agent as disconnected
+//! when none are left.
+//!
+//! It also sends the agent's notifications (offers, assignments, invitations and mentions) to those connections in
+//! order. Conversation messages do not pass through it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,10 +23,11 @@ use crate::rpc::{WirePushKind, WirePushRef};
 /// The value of the `actor_type` metric label for agent actors.
 pub const ACTOR_TYPE: &str = "agent";
 
-/// The delay between the loss of an agent's last connection and the start of the presence lease, the period in which
-/// the agent may still reconnect. The delay allows for a page reload.
+/// How long to wait after an agent's last connection closes before marking the agent as disconnected. The delay allows
+/// for a page reload.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
-/// The time that nodes have to report an agent's connections after the actor starts, for example after a failover.
+/// How long a newly started agent actor waits for nodes to report the agent's connections, for example after a
+/// failover. If none are reported, the agent is marked as disconnected.
 const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 
 /// A message to an agent's actor.
@@ -31,9 +35,10 @@ const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 pub enum AgentMessage {
     /// The number of connections that the agent now has on the given node.
     Connections(NodeId, u32),
-    /// An item of the agent's event stream to push to the agent's connections.
+    /// A notification, such as an offer or an assignment, to push to all of the agent's connections.
     Notify(Arc<AgentItem>),
-    /// The grace period with this number has expired. It is ignored if a newer one has started.
+    /// The timer that waits for the agent to reconnect has expired. The number identifies the timer, so that a canceled
+    /// or replaced one is ignored.
     GraceOver(u64),
 }
 
@@ -45,7 +50,8 @@ pub struct Agent {
     supervisor: Mailbox<SupervisorMessage>,
 }
 
-/// The state of an agent actor: connection counts per node and the number of the current grace period.
+/// The mutable state of an agent actor: the agent's connection count on each node, and the ID of the latest reconnect
+/// timer.
 #[derive(Default)]
 pub struct AgentState {
     nodes: BTreeMap<NodeId, u32>,
@@ -53,7 +59,7 @@ pub struct AgentState {
 }
 
 impl Agent {
-    /// Creates the actor for `agent` in the leadership term of `leader`.
+    /// Creates the actor for `agent`. It is valid only for the current term of the shard leader `leader`.
     pub fn new(
         leader: Arc<LeaderContext>,
         tenant: TenantId,

@@ -1,9 +1,11 @@
-//! A worker on the shard's leader that extends each tenant's precomputed business hours and day boundaries, and
-//! rebuilds them when the time zone database is updated.
+//! A worker on the shard's leader that precomputes each tenant's future business hours and local midnights (day
+//! boundaries). It recomputes them when the time zone database is updated.
 //!
-//! The worker can be months late without harm, and two overlapping leaders are safe. The result depends only on the
-//! settings and the time zone rules, the state rejects updates based on outdated settings, and an older database never
-//! overwrites results from a newer one.
+//! It is safe for the worker to run months late, or on two leaders at once:
+//!
+//! - The result depends only on the settings and the time zone rules.
+//! - The state machine rejects updates that are based on outdated settings.
+//! - Results from an older time zone database never overwrite those from a newer one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +22,11 @@ use runtime::limits::CALENDAR_POLL_INTERVAL;
 
 use super::leader_context::LeaderContext;
 
-/// The timeout of one proposal. A failed proposal is retried on the next pass.
+/// The timeout for committing one calendar update to the replicated log. A failed update is retried at the next poll.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Extends the shard's calendars now and then every [`CALENDAR_POLL_INTERVAL`]. Runs until the future is dropped.
+/// Extends the precomputed business hours of the shard's tenants, once at startup and then every
+/// [`CALENDAR_POLL_INTERVAL`]. Runs until the future is dropped.
 pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let due = due(&leader.state.read(), now_ms(), &current());
@@ -42,8 +45,8 @@ pub async fn run(leader: Arc<LeaderContext>) {
     }
 }
 
-/// Returns commands for the calendars and day boundaries that are about to run out or were built with an older time
-/// zone database.
+/// Returns the commands needed to refresh precomputed business hours and day boundaries. They need a refresh if they
+/// are about to run out or were computed with an older time zone database.
 fn due(state: &State, now_ms: Millis, zones: &TimeZones) -> Vec<(TenantId, Command)> {
     let now_ms = now_ms.max(state.at_ms());
     let mut due = Vec::new();
@@ -135,7 +138,7 @@ mod tests {
     const NOW_MS: Millis = 1_795_233_600_000;
     const OFFICE: CalendarId = CalendarId(7);
 
-    /// Returns a state whose calendar and day boundaries use `zone`.
+    /// Returns a test state with one tenant, whose business hours and day boundaries are in the time zone `zone`.
     fn state_in(zone: &str) -> State {
         let now_ms = NOW_MS;
         let mut state = State::new();
@@ -176,7 +179,7 @@ mod tests {
         state
     }
 
-    /// Applies all due commands and returns their number.
+    /// Runs one pass of the calendar worker against `state`, and returns the number of updates that it applied.
     fn look(state: &mut State, now_ms: Millis, zones: &TimeZones) -> usize {
         let due = due(state, now_ms, zones);
         let count = due.len();

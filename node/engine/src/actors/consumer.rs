@@ -1,8 +1,9 @@
 //! The consumer of a shard's event stream, which runs on the leader.
 //!
-//! It keeps one [`Subscription`] running for each resource of a registered [`Sink`], and wakes a tenant's subscriptions when the
-//! tenant's events have been applied. Each subscription has its own checkpoint, so a slow destination delays no other. The
-//! consumer holds nothing durable: after a failure or an overflow it starts again from the state.
+//! Each registered [`Sink`] handles one kind of resource, such as webhooks. The consumer runs one [`Subscription`] per
+//! resource, and wakes a tenant's subscriptions when the tenant has new events. Each subscription has its own
+//! checkpoint, so a slow destination does not delay the others. The consumer stores nothing durable: after a failure or
+//! a queue overflow, it resynchronizes from the replicated state.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -35,17 +36,19 @@ const BATCHES_MAX: usize = 1_024;
 /// [`Changes::overflowed`].
 const CHANGES_MAX: usize = 256;
 
-/// The consumer of a shard's events during one leadership term. It runs and wakes the subscriptions of all sinks.
+/// Dispatches a shard's events to subscribers, such as webhooks, while this node leads the shard. It starts a task for
+/// each subscription and wakes it when there are new events.
 pub struct Consumer {
     leader: Arc<LeaderContext>,
     supervisor: Mailbox<SupervisorMessage>,
     sinks: Sinks,
     metadata_changes: watch::Receiver<()>,
     batches: broadcast::Sender<Arc<EventBatch>>,
-    /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
+    /// The tenants that have a running subscription. Other tenants' events are filtered out, except for configuration
+    /// changes, which may start a subscription.
     subscribed: Mutex<BTreeSet<TenantId>>,
-    /// A lock per resource that makes a new subscription wait for the previous one, which may still be finishing a
-    /// delivery.
+    /// A per-resource lock that keeps a restarted subscription from running until its predecessor has finished any
+    /// delivery in progress.
     exclusive: KeyedMutex<(TenantId, ResourceId)>,
 }
 
@@ -57,7 +60,8 @@ struct TenantSubscriptions {
 
 /// A handle to a running subscription. Dropping it stops the subscription.
 struct Running {
-    /// The versions of the resource and of its dependencies.
+    /// The versions of the subscription's resource and of the resources that it depends on. The subscription is
+    /// restarted when they change.
     versions: Vec<u64>,
     _stop: DropGuard,
 }
@@ -89,7 +93,7 @@ impl Consumer {
         consumer
     }
 
-    /// Queues the event batches that are relevant to a subscription. Never blocks.
+    /// Queues event batches for dispatch, skipping those that no subscription needs. Never blocks.
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
         let is_relevant =
@@ -128,7 +132,8 @@ impl Consumer {
         }
     }
 
-    /// Waits until the rows of log entry `index` are readable. Events are published before their rows are written.
+    /// Waits until the data written by log entry `index` can be read from storage. This is needed because events are
+    /// published before that write completes.
     async fn wait_for_rows(&self, index: u64) {
         self.leader.shards.wait_until_applied(self.leader.shard, index).await;
     }
@@ -173,7 +178,8 @@ impl Consumer {
         }
     }
 
-    /// Starts and stops a tenant's subscriptions to match its resources.
+    /// Starts, restarts and stops a tenant's subscriptions to match its current configuration, such as its webhooks and
+    /// channel accounts.
     fn reconcile(self: &Arc<Self>, tenant: TenantId, tenants: &mut Tenants) {
         let wanted = self.resources(tenant);
         if wanted.is_empty() {

@@ -45,12 +45,13 @@ pub enum Push {
     Typing(ConversationId, Reader, bool),
     /// A WebRTC signaling message from a participant. This is never stored.
     Signal(ConversationId, Reader, Arc<str>),
-    /// A new item in the followed agent's stream.
+    /// A new notification, such as an offer, for the agent that the socket is subscribed to.
     AgentItem(Arc<AgentItem>),
-    /// The subscription to this conversation is active, but earlier pushes may have been missed. The socket must reload
-    /// the conversation and read from its cursor.
+    /// The subscription to this conversation is active, but earlier updates may have been missed. The socket must
+    /// reload the conversation and fetch any entries after the last one it received.
     Resync(ConversationId),
-    /// Items of the agent's stream may have been missed. The socket must read from its cursor.
+    /// Notifications for this agent may have been missed. The socket must fetch any notifications after the last one it
+    /// received.
     ResyncAgent(AgentId),
     /// This node is draining. The client should reconnect after a random delay, to the given URL of another node if
     /// there is one.
@@ -60,13 +61,14 @@ pub enum Push {
 /// The role in which a socket follows a conversation. It determines whether the socket affects customer presence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ListenAs {
-    /// The conversation's customer, who counts as gone after the last such socket closes.
+    /// The socket belongs to the conversation's customer. The customer is considered disconnected when their last
+    /// socket closes.
     Customer,
     /// An agent or supervisor, whose socket does not affect customer presence.
     Staff,
 }
 
-/// The registry of the conversations and agents that this node's sockets follow. Cheap to clone.
+/// Tracks which conversations and agents each WebSocket on this node is subscribed to. Clones share the same registry.
 #[derive(Clone)]
 pub struct Subscriptions {
     inner: Arc<Inner>,
@@ -141,8 +143,10 @@ impl Subscriptions {
         let _ = self.inner.shards.set(shards);
     }
 
-    /// Subscribes the inbox `to` to a conversation. It receives [`Push::Resync`] when the leader has registered the
-    /// subscription, and the caller should read the transcript then.
+    /// Subscribes the inbox `to` to a conversation's live updates.
+    ///
+    /// The inbox receives [`Push::Resync`] once the shard's leader has registered the subscription. Read the transcript
+    /// after that to avoid missing entries.
     pub fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -208,7 +212,7 @@ impl Subscriptions {
         }
     }
 
-    /// Asks every socket's client to reconnect, to the URL `elsewhere` if one is given.
+    /// Asks all connected WebSocket clients to reconnect. If `elsewhere` is given, they are directed to that URL.
     pub fn drain(&self, elsewhere: Option<String>) {
         for to in self.inner.followers.lock().drains.values() {
             // A socket whose inbox is full is closed soon anyway.
@@ -227,7 +231,7 @@ impl Subscriptions {
         }
     }
 
-    /// Decodes a frame of pushes from a shard's leader and delivers them to the subscribed sockets.
+    /// Decodes a batch of live updates from a shard's leader and delivers them to the subscribed sockets.
     pub fn deliver(&self, frame: &[u8]) {
         let Some((head, pushes)) = open_pushes(frame) else {
             tracing::warn!("failed to decode a push frame");
@@ -237,8 +241,10 @@ impl Subscriptions {
         self.take(head, pushes.collect::<Vec<_>>());
     }
 
-    /// Delivers decoded pushes to the subscribed sockets. A `None` item or a gap in frame numbers triggers a
-    /// resynchronization.
+    /// Delivers a decoded batch of live updates to the subscribed sockets.
+    ///
+    /// A `None` item is an update that could not be decoded. Such an item, or a skipped batch number in `head`, makes
+    /// the sockets fetch what they missed.
     pub fn take(&self, head: PushHead, pushes: impl IntoIterator<Item = Option<WirePush>>) {
         let mut followers = self.inner.followers.lock();
         if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
@@ -347,8 +353,10 @@ impl Subscriptions {
 }
 
 impl Followers {
-    /// Returns the listener counts to report for `key`. A customer who connected and disconnected since the last report
-    /// is first reported as present, so that the leader notices the departure.
+    /// Returns the subscriber counts to report to the shard's leader for the conversation or agent `key`.
+    ///
+    /// A customer may have connected and disconnected since the last report. In that case, an extra entry first reports
+    /// them as present, so that the leader notices the disconnection.
     fn changes(&self, key: &Key, came: &BTreeSet<Key>) -> impl Iterator<Item = (TenantId, Followed, Listeners)> {
         let (tenant, followed) = *key;
         let now = self.listeners(key);
@@ -405,7 +413,8 @@ mod tests {
 
     const TENANT: TenantId = TenantId(1);
 
-    /// Returns the counts that would be reported to the leader now, as `(customers, staff)`.
+    /// Returns the subscriber counts for `key` that the next report to the shard's leader would contain, as
+    /// `(customers, staff)`.
     fn reported_counts(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
         let followers = subscriptions.inner.followers.lock();
         let came = followers.shards[&ShardId(1)].came.clone();

@@ -56,10 +56,11 @@ use tokio::time::timeout;
 use crate::scanner::Scanner;
 use crate::store::FileStore;
 
-/// The maximum wait for a file buffer permit, after which the client is asked to retry.
+/// How long a request waits for permission to buffer a file in memory. After this timeout, the client is asked to
+/// retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A node's virus scanner and object store, with a limit on the number of files that are buffered for them in memory.
+/// Holds a node's virus scanner and object store client, and limits how many files are buffered in memory at once.
 pub struct FileService {
     /// The virus scanner that checks each upload before it can be downloaded, or `None` if scanning is disabled.
     pub scanner: Option<Scanner>,

@@ -1,7 +1,7 @@
-//! Cleanup of objects left behind by abandoned uploads.
+//! Deletes objects that abandoned uploads leave in the object store.
 //!
-//! An object is orphaned if a node fails after writing it and the client never retries. The replicated state drops such
-//! an upload after a day or when it is canceled, and it cannot be finished after that.
+//! An object is orphaned if a node fails after writing it and the client never retries. The replicated state discards
+//! such an upload when it is canceled or after one day. From then on, the upload cannot be finished.
 //!
 //! Every node with a replica runs the cleanup, so it does not depend on any one node. Deleting an object is idempotent.
 
@@ -14,7 +14,8 @@ use engine::{Engine, query};
 
 use crate::FileService;
 
-/// The interval between sweeps. Normal uploads finish quickly, so a sweep rarely sees them.
+/// The interval between checks for orphaned objects. Normal uploads finish quickly, so a check rarely finds one in
+/// progress.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Deletes orphaned objects from the object store once a minute. Returns immediately if no store is configured.
@@ -26,17 +27,17 @@ pub async fn run(engine: Engine, files: Arc<FileService>) {
     }
 }
 
-/// The uploads whose objects may become orphaned: those that were fully received but not finished at the last sweep,
-/// and those whose cleanup failed.
+/// Tracks uploads that may leave an orphaned object in the object store. An upload is tracked if it was fully received
+/// but unfinished at the last check, or if its cleanup failed.
 #[derive(Default)]
 pub struct OrphanedUploads(Vec<FileRef>);
 
 impl OrphanedUploads {
-    /// Deletes the objects of tracked uploads that have disappeared without becoming files, and starts tracking
-    /// `unfinished`.
+    /// Deletes the stored object of each tracked upload that was canceled or has expired. A failed deletion is retried
+    /// by the next call.
     ///
-    /// `unfinished` lists the uploads that are currently fully received but not finished. A failed deletion is retried
-    /// by the next sweep.
+    /// `unfinished` lists the uploads that are now fully received but not finished. They are tracked until the next
+    /// call.
     pub async fn sweep(&mut self, core: &dyn CommandExecutor, files: &FileService, unfinished: Vec<FileRef>) {
         let before = std::mem::replace(&mut self.0, unfinished);
         for whose in before {

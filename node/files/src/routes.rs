@@ -47,8 +47,8 @@ const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
-/// The maximum wait for the next chunk of an upload's request body. After a timeout, the file parts that were fully
-/// received remain stored.
+/// How long to wait for more data in an upload's request body. After a timeout, the chunks that were fully received
+/// remain stored.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The lifetime of a signed download link, in seconds.
 const LINK_TTL_S: u64 = 3_600;
@@ -78,7 +78,7 @@ pub struct UploadParams {
 pub struct UploadResponse {
     /// The ID of the new file.
     pub file: FileId,
-    /// The receipt for the file's entry in the conversation.
+    /// The receipt for the command that added the file to the conversation's transcript.
     pub receipt: ReceiptBody,
     /// The media type, as detected from the file's contents.
     pub media_type: String,
@@ -275,7 +275,8 @@ pub async fn store_attachment(
     sent.map(drop)
 }
 
-/// Deletes an upload that will never be finished, because it was rejected or the client does not know its ID.
+/// Deletes an upload that can never be finished, either because it was rejected or because the client never received
+/// its ID.
 async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file, bytes: 0 };
     if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
@@ -378,7 +379,7 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
     }
 }
 
-/// Detects a file's media type from its first part. The type that the client declares is not trusted.
+/// Detects a file's media type from its leading bytes. The type that the client declares is not trusted.
 fn media_type(first: &[u8]) -> &'static str {
     match infer::get(first) {
         Some(known) => known.mime_type(),
@@ -387,7 +388,7 @@ fn media_type(first: &[u8]) -> &'static str {
     }
 }
 
-/// Returns the unfinished upload `file`, or `unknown_file` unless `identity` started it.
+/// Looks up an unfinished upload. Fails with `unknown_file` if it does not exist or `identity` did not start it.
 async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Result<Upload, Problem> {
     match find(state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => Ok(upload),
@@ -715,7 +716,7 @@ fn no_store() -> Problem {
     store_unavailable("the file is in an object store, but this node has none configured")
 }
 
-/// Opens a byte range of a file that is in the object store.
+/// Opens a reader for a byte range of a file in the object store.
 async fn open(
     state: &AppState,
     tenant: TenantId,
@@ -737,7 +738,7 @@ async fn open(
     })
 }
 
-/// Returns the conversation's cipher, which encrypts the file in the object store.
+/// Returns the cipher that encrypts the file in the object store. It uses the key of the file's conversation.
 async fn key(state: &AppState, whose: &FileRef) -> Result<Cipher, Problem> {
     let key = query::ConversationKey(whose.conversation);
     let key = state.query(whose.tenant, key).await?.ok_or_else(unknown)?;

@@ -24,29 +24,30 @@ const REQUEST_TIMEOUT: S3Timeouts = S3Timeouts {
     connect: Duration::from_secs(3),
     answer: Duration::from_secs(15),
 };
-/// The time limit for writing an object. After a timeout, the file stays in the cluster.
+/// The timeout for writing a file to the object store. If it expires, the file remains in the cluster's own storage.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
-/// The period after a failed write during which the store is skipped, so that later uploads do not also wait for a
+/// How long to skip the object store after a failed write. This prevents each later upload from waiting for its own
 /// timeout.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
 
 const PART_BYTES: u64 = FILE_PART_MAX_BYTES as u64;
 
-/// The number of bytes that encryption adds to each part. It is constant, so a range of a file maps to a range of its
-/// object.
+/// The number of bytes that encryption adds to each chunk of a file. Because it is constant, offsets in the stored
+/// object can be computed from offsets in the file.
 const PART_OVERHEAD_BYTES: u64 = TAG_BYTES as u64;
 
-/// Encrypts the part that starts at `offset` in the file with the conversation's key.
+/// Encrypts one chunk of a file with the conversation's key. `offset` is the chunk's position in the file.
 fn encode(key: &Cipher, offset: u64, part: &[u8]) -> Bytes {
     key.encrypt(&offset.to_be_bytes(), part.into(), 0)
 }
 
-/// Decrypts a part that [`encode`] encrypted with the same key and offset.
+/// Decrypts one chunk of a file. `key` and `offset` must be the same as those given to [`encode`].
 fn decode(key: &Cipher, offset: u64, stored: &[u8]) -> io::Result<Bytes> {
     key.open(&offset.to_be_bytes(), stored).map(Bytes::from)
 }
 
-/// Converts a file offset to an object offset. `offset` must be the start of a part or the length of the file.
+/// Converts an offset in the plaintext file to an offset in the encrypted object. `offset` must be a chunk boundary or
+/// the length of the file.
 fn part_offset(offset: u64) -> u64 {
     offset + offset.div_ceil(PART_BYTES) * PART_OVERHEAD_BYTES
 }
@@ -97,7 +98,7 @@ impl FileStore {
         put.is_ok()
     }
 
-    /// Opens a reader for the parts that overlap the byte range `from..until` of a file whose size is `bytes`.
+    /// Opens a reader for the file chunks that overlap the byte range `from..until`. `bytes` is the file's total size.
     ///
     /// Returns `None` if the object does not exist.
     ///

@@ -64,8 +64,8 @@ pub use crate::listener::threads::ClientThreads;
 
 /// The delay after a failed `accept`, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Extra time added to the idle timeout. Reverse proxies also keep idle connections for about a minute, and they must
-/// close first to avoid sending a request on a closed connection.
+/// Extra time added to the idle timeout so that a reverse proxy closes an idle connection before this server does.
+/// Otherwise, the proxy could send a request on a connection that was just closed.
 const PROXY_IDLE_MARGIN: Duration = Duration::from_secs(15);
 /// The time that a rejected client has to read the error response.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -81,8 +81,8 @@ pub struct ListenerLimits {
     pub per_address: Option<u64>,
     /// The trusted reverse proxies. Their WebSocket connections count toward the client address in `X-Forwarded-For`.
     pub proxies: TrustedProxies,
-    /// The exclusive upper bound on file descriptor numbers. A connection with this number or higher is closed
-    /// immediately.
+    /// The exclusive upper bound on the file descriptor of a client connection. Connections at or above it are closed
+    /// immediately, which reserves descriptors for storage and cluster traffic.
     pub descriptors_end: u64,
     /// The timeout for receiving a request's headers. It also applies to the TLS handshake.
     pub head: Duration,
@@ -140,8 +140,8 @@ impl ListenerLimits {
         }
     }
 
-    /// Returns the limits of the admin listener, which has its own connection slots and stays reachable when the public
-    /// listener is full.
+    /// Returns the limits of the admin listener. Its connections are counted separately, so it stays reachable when the
+    /// public listener is full.
     pub fn admin(limits: &LimitSettings, descriptors: Descriptors) -> Self {
         Self {
             name: "admin",
@@ -280,7 +280,8 @@ impl ListenerState {
         }
     }
 
-    /// Performs the TLS handshake if TLS is enabled. The error is the drop reason for metrics.
+    /// Performs the TLS handshake if TLS is enabled. On failure, returns the metric label that explains why the
+    /// connection was dropped.
     async fn handshake(&self, tcp: TcpStream, conn_state: &ConnectionState) -> Result<Connection, &'static str> {
         let Some(https) = &self.https else {
             return Ok(Either::Left(tcp));
@@ -303,8 +304,8 @@ impl ListenerState {
         }
     }
 
-    /// Counts a proxied WebSocket toward the client address that the trusted proxy reports. Ordinary requests are not
-    /// counted, because many clients share one proxy connection.
+    /// Applies the per-address connection limit to a WebSocket from a trusted proxy, using the forwarded client
+    /// address. Ordinary HTTP requests are exempt, because many clients share one proxy connection.
     fn count_forwarded<B>(
         &self,
         from: SocketAddr,
@@ -364,8 +365,10 @@ impl ListenerState {
         }
     }
 
-    /// Drives a connection until it closes or is upgraded to a WebSocket, which still counts toward the connection
-    /// limits. Returns the reason, as a metric label, if the connection timed out or was evicted.
+    /// Serves a connection until it closes or is upgraded to a WebSocket. An upgraded connection still counts toward
+    /// the connection limits.
+    ///
+    /// If the connection timed out or was evicted, returns the reason as a metric label.
     async fn watch<S>(
         &self,
         connection: http1::UpgradeableConnection<TokioIo<Stream>, S>,

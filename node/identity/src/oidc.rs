@@ -113,13 +113,14 @@ struct TokenResponse {
 pub struct SignedIn {
     /// The staff token that the agent workspace authenticates with.
     pub token: String,
-    /// The session with which the token can be renewed. If `None`, the token is valid for the whole session duration.
+    /// The session for renewing the token. If `None`, the token cannot be renewed and instead lasts for the whole
+    /// session duration.
     pub session: Option<LoginSession>,
 }
 
 type IdTokenClaims = Map<String, Value>;
 
-/// Discovery documents by issuer, each with the time at which it was fetched.
+/// A cache of OpenID Connect discovery documents and their fetch times, keyed by issuer.
 type MetadataCache = HashMap<String, (Instant, Arc<ProviderMetadata>)>;
 
 /// An OpenID Connect client that signs in staff and issues their tokens. It is cheap to clone.

@@ -37,7 +37,7 @@ use crate::oidc::OidcClient;
 const USER_SCHEMA: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
 const LIST_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:ListResponse";
 const ERROR_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
-/// The maximum length of `externalId`, which every node holds in memory.
+/// The maximum length of a SCIM `externalId`, in bytes. It is limited because every node keeps these IDs in memory.
 const EXTERNAL_ID_MAX_BYTES: usize = 256;
 const MEDIA_TYPE: &str = "application/scim+json";
 
@@ -439,7 +439,8 @@ impl UserUpdate {
         }
     }
 
-    /// Parses the operations of a `PATCH` request. The value of an operation without a `path` is a partial user.
+    /// Parses the operations of a SCIM `PATCH` request. If an operation has no `path`, its value is an object with the
+    /// user attributes to set.
     fn patch(body: &Value) -> Result<Self, ScimError> {
         let key = |name: &str| {
             let fields = body.as_object().into_iter().flatten();
@@ -531,8 +532,9 @@ impl Default for ListParams {
     }
 }
 
-/// Parses a filter such as `userName eq "ann"` into the lowercase attribute name and the value. Only `eq` is supported,
-/// which providers use to look up a user before creating one.
+/// Parses a SCIM filter such as `userName eq "ann"` into the lowercase attribute name and the value.
+///
+/// Only the `eq` operator is supported. Identity providers use it to look up a user before creating one.
 fn parse_filter(filter: &str) -> Option<(String, String)> {
     let (attribute, rest) = filter.trim().split_once(' ')?;
     let (operator, value) = rest.trim().split_once(' ')?;
@@ -552,7 +554,8 @@ async fn list(
     ScimContext::new(state, who, &headers).list(&query, &params).await
 }
 
-/// Lists users with the parameters in the request body, which suits long or sensitive filters.
+/// Searches for SCIM users, taking the parameters from the request body. This keeps long or sensitive filters out of
+/// the URL.
 async fn search(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,
@@ -638,8 +641,8 @@ async fn patch(
     desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
 }
 
-/// Disables and then deletes an agent. If the agent still has conversations, they remain disabled and the response is
-/// 409, so that the provider retries later.
+/// Disables and then deletes an agent. An agent who still has conversations is only disabled, and the response is 409
+/// so that the identity provider retries later.
 async fn remove(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,

@@ -90,7 +90,8 @@ impl Default for NodeSetup {
 }
 
 impl NodeSetup {
-    /// Returns whether the node has its own non-loopback address, where fixed ports cannot conflict.
+    /// Returns whether the node listens on its own non-loopback address. Such a node can use fixed ports without
+    /// conflicts.
     fn is_elsewhere(&self) -> bool {
         !self.address.is_loopback()
     }
@@ -229,7 +230,8 @@ impl LocalCluster {
         self.options.places.insert(id, place);
     }
 
-    /// Returns a node's setup. Changes apply at its next start, except for the address and the data directory.
+    /// Returns a mutable reference to a node's launch settings. Changes take effect the next time the node starts. The
+    /// address and data directory are exceptions, because they are already in the node's configuration file.
     ///
     /// # Errors
     ///
@@ -661,7 +663,8 @@ pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
     }
 }
 
-/// Returns a command's standard output, or its standard error as the error.
+/// Returns a finished command's standard output. If the command failed, returns an error that contains its standard
+/// error output.
 fn stdout_of(output: Output) -> Result<String> {
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

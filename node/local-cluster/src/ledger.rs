@@ -36,15 +36,16 @@ pub struct Ledger<Id, Position> {
 /// The ways in which stored messages can contradict a [`Ledger`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ViolationKind {
-    /// The message was acknowledged and is not stored.
+    /// The message was acknowledged, but it was not stored.
     Lost,
-    /// The first stored copy is not at the acknowledged position. Reordered messages are reported this way.
+    /// The message is stored at a different position than its acknowledgment reported. This includes reordered
+    /// messages. For a duplicated message, only the first copy is checked.
     Misplaced,
     /// The message is stored more than once.
     Duplicated,
     /// The message is stored, but no client recorded sending it with [`Ledger::sent`].
     Phantom,
-    /// The message was rejected and is stored.
+    /// The message was stored even though the client was told that it was rejected.
     StoredAfterRejection,
 }
 
@@ -92,10 +93,10 @@ impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
         self.acknowledged.len()
     }
 
-    /// Compares the ledger with all messages that one node has stored, and returns the violations. `stored` must list
-    /// the copies of a duplicated message in the order in which they are stored.
+    /// Checks the messages that one node has stored against the ledger, and returns the violations. `stored` must
+    /// contain all of the node's messages, with duplicates in storage order.
     ///
-    /// Each acknowledgement yields at most one violation, either `Lost` or `Misplaced`. Violations of these two kinds
+    /// Each acknowledgment yields at most one violation, either `Lost` or `Misplaced`. Violations of these two kinds
     /// come first in the result.
     pub fn audit(&self, stored: impl IntoIterator<Item = (Id, Position)>) -> Vec<Violation<Id, Position>> {
         let mut copies: BTreeMap<Id, Vec<Position>> = BTreeMap::new();
@@ -136,8 +137,8 @@ impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
 }
 
 impl ViolationKind {
-    /// Returns whether an acknowledged message was lost or misplaced. The other kinds mean that a message is stored
-    /// that should not be.
+    /// Returns whether this violation means that an acknowledged message was lost or misplaced. All other kinds mean
+    /// that an unexpected message was stored.
     pub fn breaks_acknowledgement(self) -> bool {
         matches!(self, Self::Lost | Self::Misplaced)
     }
@@ -165,8 +166,12 @@ mod tests {
     use super::ViolationKind::{Duplicated, Lost, Misplaced, Phantom, StoredAfterRejection};
     use super::*;
 
-    /// Returns a ledger in which "first" and "second" are acknowledged at positions 1 and 2, "anywhere" is acknowledged
-    /// without a position, "unanswered" timed out and "rejected" was rejected.
+    /// Returns a test ledger with five messages:
+    ///
+    /// - "first" and "second" were acknowledged at positions 1 and 2.
+    /// - "anywhere" was acknowledged without a position.
+    /// - "unanswered" timed out.
+    /// - "rejected" was rejected.
     fn ledger() -> Ledger<&'static str, u64> {
         let mut ledger = Ledger::default();
         for message in ["first", "second", "anywhere", "unanswered", "rejected"] {
@@ -179,7 +184,7 @@ mod tests {
         ledger
     }
 
-    /// Audits a transcript whose positions count from 1.
+    /// Checks `transcript` against the ledger and returns the violations. Positions in the transcript start at 1.
     fn audit(ledger: &Ledger<&'static str, u64>, transcript: &[&'static str]) -> Vec<(ViolationKind, &'static str)> {
         let violations = ledger.audit(transcript.iter().copied().zip(1_u64..));
         violations.iter().map(|found| (found.kind, found.message)).collect()

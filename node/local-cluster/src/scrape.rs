@@ -54,8 +54,8 @@ impl Scrape {
             .sum()
     }
 
-    /// Returns the observations that the histogram `name` recorded since the `earlier` scrape, summed over the series
-    /// that have all of `labels`.
+    /// Returns the observations that the histogram `name` has recorded since the `earlier` scrape. All series that have
+    /// every label in `labels` are combined.
     pub fn spread(&self, earlier: &Self, name: &str, labels: &[&str]) -> Spread {
         let mut spread = Spread::default();
         let mut buckets: BTreeMap<String, f64> = BTreeMap::new();

@@ -18,14 +18,18 @@ use crate::resources::Article;
 const QUESTION_MAX_BYTES: usize = 1_000;
 /// The maximum length in bytes of a word that is matched fuzzily.
 const WORD_MAX_BYTES: usize = 40;
-/// The BM25 parameters `k1` and `b`, at their customary values.
+/// The BM25 parameter `k1`, which limits how much repeating a term raises an article's score. This is the customary
+/// value.
 const K1: f64 = 1.2;
+/// The BM25 parameter `b`, which controls how much long articles are penalized. This is the customary value.
 const B: f64 = 0.75;
 /// The weight of a term in the title or keywords, relative to a term in the body.
 const TITLE_WEIGHT: f64 = 3.0;
-/// The minimum fraction of the query's total term weight that an article must match.
+/// The minimum fraction of a search query, measured by term weight, that an article must match to appear in the
+/// results.
 const SHARE_MIN: f64 = 0.3;
-/// The cap on the query's total term weight when applying `SHARE_MIN`, so that long queries can still match.
+/// The cap on a search query's total term weight when computing the fraction that an article matches. Without it, long
+/// queries would rarely reach `SHARE_MIN`.
 const QUERY_WEIGHT_MAX: f64 = 6.0;
 
 /// A knowledge base article that matches a search, in one of its languages.
@@ -48,7 +52,8 @@ pub struct ArticleHit {
 pub struct Index {
     /// One entry per article and language, with its length in weighted terms.
     texts: Vec<(ArticleHit, f64)>,
-    /// The inverted index. Maps each term to pairs of a position in `texts` and the term's weighted frequency there.
+    /// The inverted index. It maps each term to the articles that contain it, as
+    /// `(index in texts, weighted term frequency)`.
     terms: BTreeMap<String, Vec<(usize, f64)>>,
 }
 
@@ -82,8 +87,8 @@ fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
     terms
 }
 
-/// Returns the weight with which the indexed word `known` matches the query word `asked`, or `None` if they are
-/// unrelated. A shared stem gives 0.85, and a likely typo 0.7.
+/// Scores a fuzzy match between the query word `asked` and the indexed word `known`. Returns 0.85 for a shared stem,
+/// 0.7 for a likely typo, or `None` if the words are unrelated.
 fn similarity(asked: &str, known: &str) -> Option<f64> {
     let (one, other) = (asked.chars().count(), known.chars().count());
     let (short, long) = (one.min(other), one.max(other));

@@ -1,4 +1,4 @@
-//! Reads that several features share.
+//! Shared helpers for loading a tenant's secrets, routing configuration and transcripts.
 
 use std::collections::HashMap;
 
@@ -44,7 +44,8 @@ pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Polic
     Ok((*policy, agents.collect()))
 }
 
-/// Returns the linter's findings about the tenant's channel accounts under `policy`.
+/// Checks the tenant's channel accounts against the routing policy and agent settings, and returns any configuration
+/// problems.
 ///
 /// # Errors
 /// Returns an error if the channel accounts cannot be listed.
@@ -61,8 +62,10 @@ pub async fn channel_findings(
     Ok(lint_channels(policy, agents, &accounts))
 }
 
-/// Returns a page of the transcript entries after `after` that the caller may see, and the cursor of the next page if
-/// there may be one. It does not check access to the conversation itself.
+/// Returns a page of transcript entries, starting after `after` and omitting entries that the caller may not see. Also
+/// returns a cursor if more entries may follow.
+///
+/// This function does not check access to the conversation itself.
 ///
 /// # Errors
 /// Returns an error if a query fails.

@@ -16,7 +16,7 @@ pub struct ReceiptBody {
     pub conversation: Option<ConversationId>,
     /// The sequence number of the transcript entry that the command wrote, or the new version if it changed resources.
     pub seq: Option<u64>,
-    /// The epoch of the offer or assignment that the command created or acted on, if any.
+    /// The epoch (assignment number) of the offer or assignment that the command created or acted on, if any.
     pub epoch: Option<u64>,
     /// Whether the request was a duplicate. If so, this is the original receipt and nothing was applied again.
     pub repeated: bool,

@@ -1,8 +1,8 @@
-//! Prevents rejections from leaking information about conversations.
+//! Prevents error responses from leaking information about conversations.
 //!
-//! The state authorizes some agent commands itself (see [`protocol::access`]), and its rejections reveal the
-//! conversation's status. An agent who cannot see a conversation and was never notified of it gets the same error as
-//! for one that does not exist.
+//! The state machine authorizes some agent commands itself (see [`protocol::access`]), and its rejections reveal the
+//! conversation's status. If an agent cannot see a conversation and was never notified of it, the rejection is replaced
+//! with `unknown_conversation`.
 
 use std::future::Future;
 
@@ -50,7 +50,7 @@ where
     }
 }
 
-/// Returns whether the retained part of the agent's stream mentions the conversation.
+/// Returns whether any of the agent's recent notifications refers to the conversation.
 async fn was_notified<F>(
     agent: AgentId,
     conversation: ConversationId,
@@ -85,7 +85,8 @@ fn about(kind: &AgentItemKind) -> Option<ConversationId> {
     }
 }
 
-/// Returns the conversation whose existence a rejection of `command` could reveal, if there is one.
+/// Returns the ID of the conversation that `command` targets. Returns `None` if rejecting the command could not reveal
+/// whether a conversation exists.
 pub fn named(command: &Command) -> Option<ConversationId> {
     match command {
         Command::PostMessage { conversation, .. }

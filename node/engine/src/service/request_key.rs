@@ -14,9 +14,10 @@ pub struct RequestKey {
     pub number: u64,
 }
 
-/// The number of client instance IDs over which this node spreads the idempotency keys that it generates. A single ID
-/// is not enough, because the state machine tolerates only limited reordering of one instance's requests. A new ID per
-/// command would exceed the number of instances that are tracked per caller.
+/// The number of client instance IDs that this node uses in turn when it generates idempotency keys.
+///
+/// A single ID is not enough, because the state machine tolerates only limited reordering of one instance's requests. A
+/// new ID per command would exceed the limit on tracked instances per caller.
 const OWN_INSTANCES: u64 = 4;
 
 static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);

@@ -1,4 +1,4 @@
-//! Short-lived values that the cluster signs for itself, such as download links.
+//! Short-lived tokens, such as download links, that the cluster both signs and verifies.
 
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation, decode, encode};
 use protocol::token::{KeyAlgorithm, TenantKey};

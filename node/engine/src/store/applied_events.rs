@@ -1,4 +1,4 @@
-//! The ordered stream of events from a replica's `apply` to the shard's supervisor.
+//! Passes events, in log order, from a replica's state machine to the task that supervises the shard's actors.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use routing::ids::TenantId;
 use runtime::limits::EVENTS_PENDING_MAX;
 use tokio::sync::Notify;
 
-/// The events of one log entry.
+/// The events produced by applying one Raft log entry.
 #[derive(Debug)]
 pub struct EventBatch {
     /// The log index of the entry.
     pub index: u64,
     /// The events that applying the entry produced, in order.
     pub events: Vec<TenantEvent>,
-    /// Set if this batch is only a marker that the given tenant's queue manager requested after a read barrier. All
-    /// earlier events are delivered before the marker.
+    /// The tenant that requested this batch as a marker, or `None` for an ordinary batch. A marker has no events. It
+    /// tells the tenant's queue manager that all earlier events have been delivered.
     pub mark: Option<TenantId>,
 }
 
@@ -26,11 +26,13 @@ pub struct EventBatch {
 pub enum EventFeedUpdate {
     /// The pending event batches, in log order.
     Batches(Vec<Arc<EventBatch>>),
-    /// Events were lost to an overflow or a snapshot installation, so the actors must restart from the state.
+    /// Events were lost because the queue overflowed or a snapshot was installed. The shard's actors must restart and
+    /// reload the routing state.
     StartAgain,
 }
 
-/// A bounded queue of applied events for a shard's supervisor. It never blocks the state machine. Cheap to clone.
+/// A bounded queue that passes events from the state machine to the shard's supervisor task. Publishing never blocks.
+/// Clones share the same queue.
 #[derive(Clone, Default)]
 pub struct EventFeed {
     inner: Arc<Inner>,
@@ -53,8 +55,9 @@ struct Pending {
 }
 
 impl EventFeed {
-    /// Queues the events of log entry `index` if the feed is open. Call this under the state's lock. An overflow drops
-    /// all batches and yields [`EventFeedUpdate::StartAgain`].
+    /// Queues the events of log entry `index` if the feed is open. Call this while holding the routing state's lock.
+    ///
+    /// If the queue is full, all pending batches are dropped and the reader receives [`EventFeedUpdate::StartAgain`].
     pub fn publish(&self, index: u64, events: Vec<TenantEvent>) {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
@@ -76,7 +79,8 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Queues a marker that tells the tenant's queue manager that it has received all events published so far.
+    /// Queues a marker behind all events published so far. When the marker arrives, the tenant's queue manager knows
+    /// that it has caught up.
     pub fn mark(&self, tenant: TenantId) {
         let mut pending = self.inner.pending.lock();
         if pending.open && !pending.start_again {
@@ -91,9 +95,11 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Records that one of the tenant's checkpoints, such as a webhook's position in the feed, is being written. The
-    /// write produces no event, but the checkpoint's subscription must notice when an operator rewinds it. Call this
-    /// under the state's lock.
+    /// Signals that one of the tenant's checkpoints, such as a webhook's position in the event feed, is being written.
+    /// Call this while holding the routing state's lock.
+    ///
+    /// Writing a checkpoint produces no event. Without this signal, a subscriber would not notice when an operator
+    /// rewinds its checkpoint.
     pub fn checkpointed(&self, tenant: TenantId) {
         let mut pending = self.inner.pending.lock();
         if pending.open {
@@ -120,10 +126,10 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Starts buffering events.
+    /// Starts buffering events for the reader.
     ///
-    /// Read the state after this call. If it is read together with [`Self::last_index`] under the state's lock, it
-    /// reflects exactly the entries up to that index.
+    /// After this call, read the routing state and [`Self::last_index`] while holding the state's lock. That copy of
+    /// the state includes exactly the log entries up to the returned index.
     pub fn open(&self) {
         let mut pending = self.inner.pending.lock();
         pending.open = true;

@@ -18,11 +18,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const JSON_COMMAND_SCHEMA: u16 = 3;
-/// The deflate level, from 0 to 10. It compresses half a megabyte of queue settings in milliseconds, and higher levels
-/// gain little.
+/// The deflate compression level for JSON, on a scale of 0 to 10. This level compresses half a megabyte of queue
+/// settings in milliseconds, and higher levels gain little.
 const COMPRESSION_LEVEL: u8 = 6;
-/// The initial size of the encoding buffer in bytes, which fits most commands. Computing the exact size would cost half
-/// as much as encoding.
+/// The initial capacity of the command encoding buffer, in bytes. Most commands fit, and computing the exact size first
+/// would make encoding about 50% slower.
 const COMMAND_USUAL_BYTES: usize = 512;
 
 /// The log form of a settings command: schema, tenant, idempotency key and deflated JSON.
@@ -66,8 +66,10 @@ pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
     }
 }
 
-/// Reads a reply that another node wrote with [`pack`], with the same `most`. Unknown fields are ignored, which is safe
-/// only because a reply never changes replicated state.
+/// Decompresses and deserializes a reply that another node encoded with [`pack`]. `most` is the size limit in bytes,
+/// and must match the limit given to `pack`.
+///
+/// Unknown fields are ignored. This is safe only because replies never change replicated state.
 ///
 /// # Errors
 /// Returns an error if the bytes are not deflated JSON of this type, or inflate to more than `most` bytes.

@@ -323,8 +323,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Writes the event feed rows for `events`, numbered so that each tenant's last row has the tenant's latest event
-    /// number. Customer IDs are removed, because these rows are not encrypted.
+    /// Appends `events` to their tenants' event feeds. Rows are numbered consecutively, ending at each tenant's latest
+    /// event number. Customer IDs are removed, because these rows are not encrypted.
     fn feed(&mut self, events: &[TenantEvent]) {
         let items = events.iter();
         let items: Vec<_> = items

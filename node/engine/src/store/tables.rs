@@ -43,7 +43,8 @@ pub const PRESENCES: u8 = 3;
 pub const REPORTS: u8 = 4;
 /// The append-only table of event feeds. It maps `(tenant, number)` to an event and its time.
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
-/// The table of configuration resources. It maps `(tenant, kind, name, version)` to that version's content.
+/// The table of configuration resources. It maps `(tenant, kind, name, version)` to the content of that version of the
+/// resource.
 pub const RESOURCES: u8 = 5;
 /// The table of contacts. For each `(tenant, customer number)`, it stores the contact updates and the conversations
 /// that the customer started.
@@ -53,7 +54,8 @@ pub const CUSTOMERS: u8 = 6;
 pub const ADDRESSES: u8 = 7;
 /// The table of files. It maps `(tenant, file)` to the file's metadata.
 pub const FILES: u8 = 8;
-/// The table of file contents. It maps `(tenant, file, offset)` to one part's bytes.
+/// The table of file contents, which are stored in chunks. It maps `(tenant, file, offset)` to the chunk at that
+/// offset.
 pub const FILE_PARTS: u8 = 9;
 /// The table of feedback. It maps `(tenant, conversation, number)` to a rating, survey response or order.
 pub const FEEDBACK: u8 = 10;
@@ -131,7 +133,8 @@ pub fn fact_key(tenant: TenantId, customer: CustomerNumber, index: u64, place: u
     key
 }
 
-/// Returns the key in [`CUSTOMERS`] of a conversation that the customer started. These keys sort newest first.
+/// Returns the key in [`CUSTOMERS`] that records that the customer started `conversation`. A customer's newest
+/// conversation sorts first.
 pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: ConversationId) -> Vec<u8> {
     let mut key = customer_key(tenant, customer);
     key.push(1);
@@ -155,7 +158,7 @@ pub fn file_key(tenant: TenantId, file: FileId) -> Vec<u8> {
     key
 }
 
-/// Returns the key in [`FILE_PARTS`] of the part that starts at byte `offset`.
+/// Returns the key in [`FILE_PARTS`] of the file chunk that starts at byte `offset`.
 pub fn part_key(tenant: TenantId, file: FileId, offset: u64) -> Vec<u8> {
     let mut key = file_key(tenant, file);
     key.extend(offset.to_be_bytes());
@@ -232,8 +235,8 @@ impl Cipher {
     }
 }
 
-/// An encryptor of rows, with a cache of recently used ciphers. The ciphers are boxed, because each takes 700 bytes and
-/// half of the map's slots are empty.
+/// Encrypts rows and caches recently used ciphers. Each cipher takes 700 bytes, so they are boxed to keep the hash
+/// map's unused capacity small.
 #[derive(Default)]
 pub struct Encryptor(HashMap<(TenantId, KeyPath), Box<Cipher>>);
 
@@ -269,7 +272,7 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
     codec::encode_after(&PLAIN, value)
 }
 
-/// A decryptor of one tenant's rows, based on a snapshot of the tenant's keys.
+/// Decrypts one tenant's rows with a snapshot of the tenant's encryption keys.
 pub struct Decryptor {
     keys: Arc<Keys>,
     /// The last cipher used. Consecutive rows usually belong to the same conversation.
@@ -288,8 +291,10 @@ impl Decryptor {
         &self.keys
     }
 
-    /// Decodes a row of `conversation`, or returns `None` if the conversation was erased. Unlike [`Self::open`], this
-    /// also hides unencrypted rows from before the tenant had keys.
+    /// Decodes a row of `conversation`, or returns `None` if the conversation was erased.
+    ///
+    /// Unlike [`Self::open`], this honors the erasure even for unencrypted rows, which were written before the tenant
+    /// had encryption keys.
     ///
     /// # Errors
     /// Returns an error if the row is corrupt or has an unknown format.

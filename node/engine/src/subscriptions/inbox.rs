@@ -1,5 +1,5 @@
-//! The queue of pushes for one socket. It replaces a Tokio channel, which would preallocate 32 slots (3 KiB) even for
-//! an idle socket.
+//! A queue of live updates for one WebSocket. It is used instead of a Tokio channel, which would preallocate room for
+//! 32 items (3 KiB) even for an idle socket.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -9,16 +9,16 @@ use runtime::limits::PUSHES_PENDING_MAX;
 
 use super::Push;
 
-/// A bounded multi-producer, single-consumer queue of pushes for one socket. Clones share the same queue.
+/// A bounded multi-producer, single-consumer queue of live updates for one WebSocket. Clones share the same queue.
 #[derive(Clone, Default)]
 pub struct Inbox(Arc<Mutex<(Pushed, Option<Waker>)>>);
 
-/// The pushes that arrived in an [`Inbox`] since it was last polled.
+/// The live updates that arrived in an [`Inbox`] since it was last polled.
 #[derive(Default)]
 pub struct Pushed {
     /// The pushes in arrival order. There are at most [`PUSHES_PENDING_MAX`].
     pub pushes: Vec<Push>,
-    /// Whether pushes were dropped because the inbox was full.
+    /// Whether any updates were dropped because the inbox was full.
     pub lost: bool,
 }
 

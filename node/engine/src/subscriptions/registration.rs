@@ -1,4 +1,5 @@
-//! Reports to each shard's leader what this node's sockets follow and which customers recently disconnected.
+//! Registers the subscriptions of this node's WebSockets with each shard's leader, and reports customers who recently
+//! disconnected.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,14 +15,16 @@ use tokio::sync::Notify;
 use super::{Key, ListenAs, Subscriptions};
 use crate::rpc::{LISTEN, ListenCall, ListenReply};
 
-/// The maximum number of followed conversations and agents that one call reports to a shard's leader.
+/// The maximum number of subscription changes in one RPC to a shard's leader. Each change concerns one conversation or
+/// agent.
 const CHANGES_PER_CALL: usize = 2_000;
-/// The timeout of one call to a leader.
+/// The timeout for one RPC that registers subscriptions with a shard's leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
 /// The delay between retries while a shard has no responsive leader.
 const LISTEN_RETRY: Duration = Duration::from_millis(25);
 
-/// This node's registration with one shard's leader, and the position of the last push received from it.
+/// The subscriptions that this node registers with one shard's leader. Also tracks the last batch of updates received
+/// from that leader, to detect losses.
 #[derive(Default)]
 pub(super) struct ShardRegistration {
     pub(super) changed: BTreeSet<Key>,
@@ -29,10 +32,11 @@ pub(super) struct ShardRegistration {
     /// The subscriptions that the leader has not acknowledged yet, as
     /// `(followed conversation or agent, subscription number)`.
     pub(super) new: BTreeSet<(Key, u64)>,
-    /// The conversations whose customer has connected since the last successful report.
+    /// The conversations whose customer has connected since this node last reported its subscribers to the shard's
+    /// leader.
     pub(super) came: BTreeSet<Key>,
-    /// The conversations whose customer recently disconnected. They are reported again after a failover or a restart of
-    /// the leader's actors.
+    /// The conversations whose customer recently disconnected. These disconnections are reported again after a failover
+    /// or actor restart, in case the shard's leader lost them.
     left: VecDeque<(Instant, Key)>,
     pub(super) received: (u64, u64),
     pub(super) gap: bool,
@@ -90,8 +94,8 @@ impl Subscriptions {
         }
     }
 
-    /// Returns whether a push was lost: the frame numbers have a gap, or a frame sent before the last heartbeat has not
-    /// arrived.
+    /// Returns whether any live updates from the shard's leader were lost. This is the case if a batch number was
+    /// skipped, or if a batch sent before the last heartbeat has not arrived.
     fn take_gap(&self, shard: ShardId, sent_before: Option<(u64, u64)>) -> bool {
         let mut followers = self.inner.followers.lock();
         let Some(listening) = followers.shards.get_mut(&shard) else {
@@ -101,8 +105,9 @@ impl Subscriptions {
         std::mem::take(&mut listening.gap) || behind
     }
 
-    /// Reports the changed listener counts, or all of them with `reset`. Returns the leader's term and last frame
-    /// number on success.
+    /// Sends the shard's leader the subscriber counts that have changed, or all counts if `reset` is `true`.
+    ///
+    /// Returns the leader's term and the number of the last batch of updates that it sent, or `None` if the call fails.
     async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
         let (keys, came, new) = {
             let mut followers = self.inner.followers.lock();

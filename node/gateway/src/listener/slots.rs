@@ -14,11 +14,11 @@ use runtime::metrics;
 use self::connection_state::ConnectionState;
 use super::ListenerLimits;
 
-/// The number of connections sampled to choose one for eviction. A full scan would be slowest when the listener is
-/// overloaded.
+/// The number of connections to examine when choosing one to evict. Scanning all connections would be too slow on an
+/// overloaded listener.
 const EVICTION_CANDIDATES: usize = 16;
 
-/// The connection counts and response buffer accounting of one listener.
+/// Tracks a listener's open connections and unread response bytes, and enforces the limits on both.
 pub(super) struct ConnectionSlots {
     name: &'static str,
     most: u64,
@@ -43,14 +43,14 @@ struct SlotTable {
 struct BufferedResponses {
     /// The total size of the responses that clients have not yet read, in bytes.
     bytes: usize,
-    /// Each connection and its unread bytes, keyed by the order in which the responses stalled. A partial read keeps
-    /// the position, so a client cannot hold memory indefinitely by reading slowly.
+    /// The connections with a stalled response, oldest first, each with its number of unread bytes. A partial read does
+    /// not change the order, so a client cannot hold memory indefinitely by reading slowly.
     answers: BTreeMap<u64, (Arc<ConnectionState>, usize)>,
-    /// The last key assigned in `answers`.
+    /// A counter that generates increasing keys for `answers`.
     count: u64,
 }
 
-/// A connection's share of the listener's limits, released on drop.
+/// A guard that counts one connection toward the listener's limits until it is dropped.
 pub(super) struct ConnectionSlot {
     slots: Arc<ConnectionSlots>,
     conn_state: Arc<ConnectionState>,
@@ -92,7 +92,8 @@ impl ConnectionSlots {
         })
     }
 
-    /// Counts a connection toward the limit for `address`. The error names the exceeded limit.
+    /// Counts a connection toward the connection limit of the client `address`. If that limit is reached, returns its
+    /// name as the error.
     pub(super) fn count(&self, conn_state: &ConnectionState, address: IpAddr) -> Result<(), &'static str> {
         self.taken.lock().count(conn_state, address, self.per_address)
     }
@@ -186,7 +187,8 @@ impl SlotTable {
         }
     }
 
-    /// Evicts the longest-idle connection in a sample. Returns `false` if no sampled connection is idle.
+    /// Examines a sample of the connections and evicts the one that has been idle longest. Returns `false` if none of
+    /// them is idle.
     fn evict_oldest(&mut self) -> bool {
         let count = self.unauthenticated.len();
         let looked_at = (0..count.min(EVICTION_CANDIDATES)).map(|step| (self.next + step) % count);

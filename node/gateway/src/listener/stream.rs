@@ -38,8 +38,8 @@ impl Stream {
         }
     }
 
-    /// Reads through a temporary buffer. Most WebSockets are idle and keep only a small read buffer, so this lets a
-    /// burst be read with one system call.
+    /// Reads from the socket through a larger temporary buffer, so that a burst of data needs only one system call. A
+    /// WebSocket's own read buffer is kept small because most are idle.
     fn read_ahead(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.ahead.is_empty() {
             let mut room = [MaybeUninit::uninit(); READ_AHEAD_BYTES];

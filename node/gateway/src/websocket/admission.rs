@@ -1,4 +1,4 @@
-//! Limits the number of connections per principal. The total and per-address limits are enforced by
+//! Limits the number of WebSocket connections per authenticated user. The total and per-address limits are enforced by
 //! [`crate::listener`].
 
 use std::collections::HashMap;
@@ -17,7 +17,7 @@ pub(super) struct ConnectionAdmission {
     principals: Arc<Mutex<HashMap<(TenantId, Principal), u64>>>,
 }
 
-/// A connection's share of its principal's connection limit, released on drop.
+/// A guard that counts an authenticated connection toward its user's connection limit until it is dropped.
 pub(super) struct AdmissionPermit {
     admission: ConnectionAdmission,
     visitor: Option<ClientInfo>,
@@ -37,8 +37,8 @@ impl ConnectionAdmission {
 }
 
 impl AdmissionPermit {
-    /// Counts the authenticated connection toward its principal's limit and exempts it from eviction. The error names
-    /// the exceeded limit.
+    /// Counts a newly authenticated connection toward its user's connection limit, and exempts it from eviction. If the
+    /// user is already at the limit, returns the limit's name as the error.
     pub(super) fn greeted(
         &mut self,
         tenant: TenantId,

@@ -104,7 +104,8 @@ impl dyn GatewayBackend {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }
 
-    /// Runs two short queries in order, behind one read barrier where possible.
+    /// Runs two short queries in order and returns both outputs. Where possible, they share one read barrier (the check
+    /// that the replica is up to date).
     ///
     /// # Errors
     /// Returns the error of the first query that fails.

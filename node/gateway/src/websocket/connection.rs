@@ -36,7 +36,8 @@ use self::subscriptions::{AgentFollowed, Followed};
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use super::outbound::OutboundQueue;
 
-/// The key of a sequence of commands that run in order: their conversation, or `None` for commands without one.
+/// The key that determines command ordering: commands with the same key run one at a time. It is the command's
+/// conversation, or `None` if it has none.
 type Lane = Option<ConversationId>;
 
 /// The result of a command or read that a connection started.
@@ -52,9 +53,10 @@ pub enum JobResult {
         /// The command's receipt, or the error to send to the client.
         result: Result<Receipt, Problem>,
     },
-    /// The access check for a subscription to a conversation completed.
+    /// The result of checking whether the client may subscribe to a conversation.
     Follow {
-        /// The ID of the client's `follow` frame, or `None` if the subscription is resumed from `hello`.
+        /// The ID of the client's `follow` frame, or `None` if the client resumed the subscription in its `hello`
+        /// frame.
         id: Option<u64>,
         /// The sequence number of the last entry that the client already has.
         cursor: Seq,
@@ -69,10 +71,10 @@ pub enum JobResult {
         conversation: ConversationId,
         /// The generation number of the subscription, used to discard results that belong to an earlier one.
         round: u64,
-        /// The page of transcript entries, or the error that causes a retry.
+        /// The page of transcript entries. If this is an error, the read is retried.
         result: Result<PageRead, Problem>,
     },
-    /// A lookup completed that decides whether an agent may continue to follow a conversation.
+    /// The result of reloading a conversation to check whether the agent may still follow it.
     Checked {
         /// The conversation that was looked up.
         conversation: ConversationId,
@@ -94,7 +96,7 @@ pub enum JobResult {
     Identified(Result<Caller, Problem>),
     /// A query for the customer's open conversations completed.
     Mine(Result<Vec<ConversationView>, Problem>),
-    /// A search for the queues and agents that can receive a transfer completed.
+    /// The result of searching for queues and agents that a conversation can be transferred to.
     Targets {
         /// The ID of the client's frame, which the response repeats.
         id: u64,
@@ -121,9 +123,10 @@ pub struct Connection {
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
     conversations: HashMap<ConversationId, Followed>,
-    /// The cursors of conversations that are not currently followed, used if they are followed later.
+    /// The client's last known transcript position in each conversation that it is not following. If it follows one
+    /// later, delivery resumes from that position.
     remembered: HashMap<ConversationId, Seq>,
-    /// The followed conversations that are waiting for a read to start.
+    /// The followed conversations whose transcript must be read, in the order in which the reads will start.
     wanting: VecDeque<ConversationId>,
     reads: usize,
     rounds: u64,
@@ -166,8 +169,8 @@ impl Connection {
         connection
     }
 
-    /// Waits until a job completes or a push arrives, then returns all that are ready. This lets an acknowledgment and
-    /// its entry be sent in one write.
+    /// Waits until a background job completes or a live update arrives, then returns all results and updates that are
+    /// ready. Batching them lets a command's acknowledgment and its transcript entry share one socket write.
     ///
     /// This method is cancel safe.
     pub fn news(&mut self) -> impl Future<Output = (Vec<JobResult>, Pushed)> {

@@ -15,19 +15,20 @@ use protocol::frames::TranscriptEntry;
 use routing::event::{AgentItem, Entry, EntryKind};
 use routing::ids::{AgentId, Seq};
 
-/// The maximum number of out-of-order items that a cursor buffers. Further items are dropped and fetched by a read.
+/// The maximum number of out-of-order items that a cursor buffers. Further items are dropped and fetched later by a
+/// catch-up query.
 pub const HELD_MAX: usize = 64;
 
-/// A connection's position in a conversation's transcript. It turns unreliable pushes into an ordered sequence without
-/// gaps or duplicates.
+/// Tracks how much of a conversation's transcript has been delivered to a connection. It turns unreliable live updates
+/// into an ordered sequence without gaps or duplicates.
 #[derive(Debug)]
 pub struct EntryCursor {
     eyes: Viewer,
-    /// The sequence number of the last entry at which the reader's access was confirmed, or `None` if the reader cannot
-    /// lose access. A later entry that changes the assignee is held, with all entries after it, until the next access
-    /// check.
+    /// The conversation's latest sequence number when the user's access was last confirmed, or `None` if the user
+    /// cannot lose access. If a later entry changes the assignee, delivery pauses there until the next access check.
     looked: Option<Seq>,
-    /// Whether access may have been lost. No entries are emitted until the next access check.
+    /// Whether the user may have lost access to the conversation. If so, delivery is paused until the next access
+    /// check.
     in_doubt: bool,
     /// The sequence number up to which all entries have been emitted or skipped as hidden.
     have: Seq,
@@ -62,8 +63,8 @@ impl Reading {
 }
 
 impl EntryCursor {
-    /// Creates a cursor that starts after sequence number `have` and emits the entries visible to `eyes`. It requests
-    /// an initial read.
+    /// Creates a cursor that delivers the entries after sequence number `have` that the viewer `eyes` may see. The new
+    /// cursor needs an initial read of the transcript.
     pub fn new(eyes: Viewer, have: Seq) -> Self {
         Self {
             eyes,
@@ -94,7 +95,8 @@ impl EntryCursor {
         self.looked.is_some()
     }
 
-    /// Confirms that the reader had access as of entry `last`, and appends the entries that this releases to `out`.
+    /// Confirms that the user had access to the conversation as of sequence number `last`. Appends any entries that
+    /// were waiting for this check to `out`.
     pub fn set_visible_until(&mut self, last: Seq, out: &mut Vec<TranscriptEntry>) {
         self.in_doubt = false;
         self.looked = self.looked.map(|looked| looked.max(last));
@@ -111,8 +113,10 @@ impl EntryCursor {
         self.in_doubt
     }
 
-    /// Appends the entries up to the conversation's close to `out`, for the agent `me` who handled it and has since
-    /// lost access. Delivery stops early at an entry that hands the conversation to another agent or queue.
+    /// Appends a closed conversation's remaining entries to `out`, up to and including the closing entry.
+    ///
+    /// Use this when the agent `me` handled the conversation but no longer has access to it. Delivery stops early if an
+    /// entry transfers the conversation to another agent or queue.
     ///
     /// `more` indicates that `page` was full, and `last` is the conversation's latest sequence number. Returns `true`
     /// when delivery is complete, or `false` if another read is needed.
@@ -163,7 +167,8 @@ impl EntryCursor {
         self.have
     }
 
-    /// Accepts a pushed entry and appends all entries that are now deliverable to `out`.
+    /// Handles a transcript entry that arrived as a live update. Appends all entries that can now be delivered in order
+    /// to `out`.
     pub fn pushed(&mut self, entry: Arc<Entry>, out: &mut Vec<TranscriptEntry>) {
         if entry.seq <= self.have || !self.eyes.see(&entry) {
             return;
@@ -182,7 +187,7 @@ impl EntryCursor {
         }
     }
 
-    /// Requests a read, because pushes may have been lost.
+    /// Marks the cursor as needing a catch-up read of the transcript. Call this when live updates may have been lost.
     pub fn resync(&mut self) {
         self.reading.wanted = true;
     }
@@ -196,7 +201,7 @@ impl EntryCursor {
         })
     }
 
-    /// Returns whether a read is needed and none is in flight.
+    /// Returns whether the transcript should be read now: the cursor needs to catch up, and no read is in progress.
     pub fn wants_read(&self) -> bool {
         self.reading.may_start()
     }
@@ -245,9 +250,10 @@ impl EntryCursor {
     }
 }
 
-/// A connection's position in an agent's stream of notifications.
+/// Tracks which of an agent's notifications have been delivered to a connection.
 ///
-/// Pushes are buffered while a read is in flight, so a workspace snapshot is never older than the items sent before it.
+/// Live notifications are buffered during a catch-up read. This ensures that a snapshot of the agent's workspace is
+/// never older than the notifications sent before it.
 #[derive(Debug)]
 pub struct AgentCursor {
     /// The sequence number of the last delivered item, or `None` until the first read completes.
@@ -263,14 +269,16 @@ pub struct AgentCursor {
 pub struct AgentRead {
     /// The notifications to send before the workspace snapshot.
     pub items: Vec<Arc<AgentItem>>,
-    /// Whether to send a workspace snapshot. This is `true` for the first read and after a gap.
+    /// Whether to send a snapshot of the agent's workspace. This is `true` for the first read, and when missed
+    /// notifications are no longer available.
     pub desk: bool,
     /// The notifications to send after the workspace snapshot.
     pub later: Vec<Arc<AgentItem>>,
 }
 
 impl AgentCursor {
-    /// Creates a cursor that starts after sequence number `asked`. It requests an initial read.
+    /// Creates a cursor that delivers the agent's notifications after sequence number `asked`. The new cursor needs an
+    /// initial read.
     pub fn new(asked: u64) -> Self {
         let reading = Reading {
             wanted: true,
@@ -305,7 +313,8 @@ impl AgentCursor {
         Vec::new()
     }
 
-    /// Requests a read, because pushes may have been lost.
+    /// Marks the cursor as needing a catch-up read of the agent's notifications. Call this when live updates may have
+    /// been lost.
     pub fn resync(&mut self) {
         self.reading.wanted = true;
     }

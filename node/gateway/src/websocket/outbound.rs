@@ -10,7 +10,8 @@ use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 /// A queue of serialized frames waiting to be written to a WebSocket.
 #[derive(Debug)]
 pub struct OutboundQueue {
-    /// The queued frames, each with whether it carries the result of a catch-up read, such as a page of a transcript.
+    /// The queued frames. The flag is `true` for frames from a catch-up read, such as a transcript page, which are
+    /// exempt from the slow-consumer limits.
     frames: VecDeque<(Utf8Bytes, bool)>,
     bytes: usize,
     /// The number and total bytes of the frames that count toward the slow-consumer limits. Frames from catch-up reads,
@@ -23,7 +24,7 @@ pub struct OutboundQueue {
 }
 
 impl OutboundQueue {
-    /// Creates an empty queue for a client that may fall behind by `bytes_max` bytes.
+    /// Creates an empty queue. The client is considered too slow once its backlog exceeds `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Self {
         Self {
             frames: VecDeque::new(),
@@ -95,8 +96,8 @@ impl OutboundQueue {
         self.counted.0 > PUSHES_PENDING_MAX || self.counted.1 > self.bytes_max
     }
 
-    /// Requests that the connection be closed with the reason `why`, so that the client reconnects and resumes from its
-    /// cursors.
+    /// Requests that the connection be closed with the reason `why`. The client then reconnects and resumes where it
+    /// left off.
     pub fn abort(&mut self, why: &'static str) {
         self.given_up = Some(why);
     }

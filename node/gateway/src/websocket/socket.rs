@@ -27,8 +27,8 @@ use super::outbound::OutboundQueue;
 
 /// The transport label in connection metrics.
 const TRANSPORT: &str = "websocket";
-/// The period over which the clients of a draining node are asked to reconnect, in milliseconds. It spreads the load on
-/// the other nodes.
+/// The maximum random delay, in milliseconds, before a client of a draining node reconnects. Staggering the
+/// reconnections avoids a load spike on the other nodes.
 const DRAIN_SPREAD_MS: u64 = 2_000;
 /// The extra time that a client has to leave a draining node before it is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
@@ -49,7 +49,7 @@ impl CloseReason {
     /// The node is draining or stopping.
     const DRAINING: Self = Self::graceful("draining", close::GOING_AWAY);
 
-    /// Creates a close reason for which the queued frames are sent, followed by a close frame.
+    /// Creates a reason for a graceful close, which sends all queued frames before the close frame.
     const fn graceful(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -58,7 +58,7 @@ impl CloseReason {
         }
     }
 
-    /// Creates a close reason for which the queued frames are discarded and only a close frame is sent.
+    /// Creates a reason for an abrupt close, which discards the queued frames and sends only a close frame.
     const fn cut(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -67,7 +67,7 @@ impl CloseReason {
         }
     }
 
-    /// Creates a close reason for a client that has disconnected, to which nothing more is sent.
+    /// Creates a close reason for a client that has already disconnected. No further frames are sent.
     const fn gone(reason: &'static str) -> Self {
         Self {
             reason,
@@ -92,17 +92,19 @@ struct Socket {
     wrote_at: Instant,
     heard_at: Instant,
     ping_at: Instant,
-    /// Whether the client answers protocol-level `ping` frames. If so, WebSocket pongs are ignored, because browsers
-    /// send them even for frozen or abandoned pages.
+    /// Whether the client responds to application-level `ping` frames. If so, WebSocket pongs do not count as activity,
+    /// because browsers send them even for frozen or abandoned pages.
     answers: bool,
     reported_bytes: usize,
     shutdown: ShutdownSignal,
-    /// Whether a read failed, so that the rest of the input cannot be parsed.
+    /// Whether reading from the socket failed. Any remaining input then cannot be parsed.
     unreadable: bool,
 }
 
-/// Authenticates a WebSocket and spawns the task that serves it. `stranger` is the request's origin if it is not in the
-/// allowlist, in which case the token must name it.
+/// Authenticates a WebSocket and spawns the task that serves it.
+///
+/// `stranger` is set if the request came from an origin outside the allowlist. The client's token must then permit that
+/// origin.
 pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: WebSocket,

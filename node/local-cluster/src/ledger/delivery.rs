@@ -1,7 +1,7 @@
-//! Tracks the messages that the clients of one conversation send and receive, and the conversation's assignments.
+//! Checks message delivery and agent assignment for one conversation during a load test.
 //!
-//! If several load generators share a run, each keeps a ledger of its own clients. Duplicates and ordering errors are
-//! detected per reader. Losses, conflicting positions and double assignments are detected after
+//! If a test uses several load generators, each keeps a ledger for its own clients. Duplicates and ordering errors are
+//! detected per client. Losses, conflicting positions and double assignments are detected after
 //! [`DeliveryLedger::merge`].
 
 use std::collections::BTreeSet;
@@ -20,8 +20,9 @@ pub enum Side {
     Agent,
 }
 
-/// The ID of a sequence of messages in one conversation, numbered from 0. The customer has one stream, and the agents
-/// of each load generator share another.
+/// Identifies a sequence of messages in a load test conversation. Messages are numbered from 0 within each stream.
+///
+/// The customer has one stream. Each load generator has one more, which all of its agents share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stream(u16);
 
@@ -34,7 +35,7 @@ impl Stream {
         Self(generator as u16 + 1)
     }
 
-    /// Returns the stream on which the load generator with index `generator` sends messages for `side`.
+    /// Returns the stream for messages that `side` sends from the load generator with index `generator`.
     pub fn of(side: Side, generator: usize) -> Self {
         match side {
             Side::Customer => Self::CUSTOMER,
@@ -75,7 +76,7 @@ impl Stream {
 pub struct Unseen {
     /// The message's stream and its number within that stream.
     pub message: (Stream, u32),
-    /// The acknowledged position in the transcript.
+    /// The message's position in the transcript, as reported in its acknowledgment.
     pub seq: u64,
     /// The side that has not received the message.
     pub by: Side,
@@ -88,8 +89,8 @@ pub struct Faults {
     pub lost: u64,
     /// The number of times that a client received a message that it already had.
     pub duplicated: u64,
-    /// The number of messages that arrived out of order, or whose transcript position differed between two clients or
-    /// from the acknowledgement.
+    /// The number of messages that arrived out of order or had inconsistent transcript positions. A position is
+    /// inconsistent if two clients disagree on it, or if it differs from the acknowledgment.
     pub misordered: u64,
     /// The number of times that one conversation was assigned to two agents at once.
     pub doubly_assigned: u64,
@@ -117,7 +118,7 @@ impl Faults {
         ]
     }
 
-    /// Returns the sum of all counts.
+    /// Returns the total number of violations of all kinds.
     pub fn count(&self) -> u64 {
         self.all().iter().map(|(_, count)| count).sum()
     }
@@ -146,8 +147,8 @@ struct Message {
     seen: [bool; 2],
 }
 
-/// Converts a message to the compact form that is sent to the load test's coordinator: its flags as bits, and its
-/// transcript position (0 if unknown).
+/// Encodes a message's delivery state compactly for the load test's coordinator. The result is a set of bit flags and
+/// the transcript position (0 if unknown).
 impl From<Message> for (u8, u64) {
     fn from(message: Message) -> Self {
         let [customer, agent] = message.seen;
@@ -172,21 +173,24 @@ impl From<(u8, u64)> for Message {
 }
 
 impl Message {
-    /// Returns whether the message was rejected, or was acknowledged and received by every local client. `readers` says
-    /// whether the customer and the agent, in that order, are local.
+    /// Returns whether the message needs no further tracking: it was rejected, or it was acknowledged and reached all
+    /// of this load generator's clients.
+    ///
+    /// `readers` indicates whether this generator simulates the customer (index 0) and the agent (index 1).
     fn settled(&self, readers: [bool; 2]) -> bool {
         let seen = |side: usize| self.seen[side] || !readers[side];
         self.refused || (self.acknowledged && seen(0) && seen(1))
     }
 }
 
-/// A client that reads the conversation: the customer's, or that of an agent.
+/// The delivery progress of one client in the conversation, either the customer or an agent.
 #[derive(Clone, Debug)]
 struct Reader {
     /// The agent's index, or `None` for the customer.
     agent: Option<usize>,
     last_seq: u64,
-    /// The lowest message number expected next, per stream.
+    /// For each stream, the lowest message number that this client may receive next. A lower number is a duplicate or
+    /// out of order.
     next: Vec<(Stream, u32)>,
 }
 
@@ -199,7 +203,7 @@ struct Ownership {
     until_ms: Option<u64>,
 }
 
-/// The deliveries and assignments of one conversation.
+/// A record of one conversation's message deliveries and agent assignments, used to detect faults in a load test.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeliveryLedger {
     messages: Vec<(Stream, Vec<Message>)>,
@@ -242,8 +246,8 @@ impl Reader {
 }
 
 impl DeliveryLedger {
-    /// Creates a partial ledger for a conversation whose agent, and possibly customer, may be simulated by another load
-    /// generator.
+    /// Creates a ledger for a conversation that may be split across load generators. `customer_is_here` indicates
+    /// whether this generator simulates the customer.
     pub fn in_part(customer_is_here: bool) -> Self {
         Self {
             here: [customer_is_here, false],
@@ -320,8 +324,8 @@ impl DeliveryLedger {
     /// Records that a client received a message at the transcript position `seq`. `agent` is the receiving agent's
     /// index, or `None` for the customer.
     ///
-    /// The first time that the message reaches the side opposite its sender, returns its scheduled send time in
-    /// microseconds. That time is 0 if another load generator sent the message.
+    /// Returns the message's scheduled send time in microseconds if this is its first delivery to the other party, and
+    /// `None` otherwise. The time is 0 if another load generator sent the message.
     pub fn seen(&mut self, stream: Stream, number: u32, agent: Option<usize>, seq: u64) -> Option<u64> {
         if number > NUMBERS_MAX {
             return None;
@@ -440,10 +444,9 @@ impl DeliveryLedger {
         })
     }
 
-    /// Returns the number of messages that are acknowledged in the ledger `sender` but were not received by any client
-    /// of this ledger.
+    /// Counts the messages that the ledger `sender` records as acknowledged but that no client in this ledger received.
     ///
-    /// Use this to check an observer who only follows the conversation and therefore has a separate ledger.
+    /// Use this to check an observer, who only follows the conversation and has a separate ledger.
     pub fn missed(&self, sender: &Self) -> u64 {
         let seen = self.all().filter(|(_, message)| message.seen.contains(&true));
         let seen: BTreeSet<(Stream, u32)> = seen.map(|(id, _)| id).collect();
@@ -582,8 +585,8 @@ mod tests {
 
     const FIRST: Stream = Stream(1);
 
-    /// Returns the ledgers of two generators. The customer sends two messages, and the agent receives both and sends
-    /// one reply.
+    /// Returns the ledgers of two load generators, one simulating the customer and one the agent. The customer sends
+    /// two messages, and the agent receives both and sends one reply.
     fn two_sides() -> (DeliveryLedger, DeliveryLedger) {
         let (mut customers, mut agents) = (DeliveryLedger::in_part(true), DeliveryLedger::in_part(false));
         for (number, seq) in [(0, 3), (1, 4)] {

@@ -11,16 +11,19 @@ use runtime::problem::Problem;
 
 use super::not_a_command;
 
-/// Returns the epoch (assignment number) for a command: `given` if the client sent one. Otherwise, agents and the
-/// assignee get the conversation's current epoch, and other callers get `None`.
+/// Returns the assignment epoch to put in a command. The epoch lets the state machine reject commands that refer to an
+/// earlier assignment.
 ///
-/// This default is safe for an agent who is not the assignee, because the state machine also checks the agent's ID.
+/// This is `given` if the client sent an epoch. Otherwise, it is the conversation's current epoch for an agent or the
+/// assignee, and `None` for other callers. The default is safe for any agent, because the state machine also checks the
+/// agent's ID.
 pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
     given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
 }
 
-/// The caller and conversation of a frame, with the data that was loaded for authorization.
+/// The context for converting a client frame into a command on one conversation. It includes the conversation's state
+/// if that was loaded for authorization.
 pub(super) struct OnConversation<'a> {
     pub(super) identity: &'a Identity,
     pub(super) conversation: ConversationId,
@@ -75,7 +78,7 @@ impl OnConversation<'_> {
         self.epoch.ok_or_else(|| Denied::EpochMissing.into())
     }
 
-    /// Converts messages, notes, whispers and read receipts.
+    /// Builds the command for a client frame that posts a message, note or whisper, or marks messages as read.
     fn message_command(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
@@ -117,7 +120,8 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Converts lifecycle actions, such as closing, pausing and transferring.
+    /// Builds the command for a client frame that closes, reopens, pauses, resumes or transfers the conversation, or
+    /// finishes or extends its wrap-up.
     fn handling(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
@@ -164,7 +168,8 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Converts responses to offers, and self-assignment.
+    /// Builds the command for a client frame in which an agent accepts or declines an offer, or takes the conversation
+    /// from its queue.
     fn taking(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let (conversation, agent) = (self.conversation, self.agent()?);
         Ok(match frame {
@@ -184,7 +189,8 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Converts actions on participants other than the assignee.
+    /// Builds the command for a client frame that changes the conversation's participants, for example by inviting or
+    /// removing an agent.
     fn taking_part(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let (conversation, own) = (self.conversation, self.agent()?);
         Ok(match frame {
@@ -225,7 +231,7 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Converts snoozes, callback requests and ratings.
+    /// Builds the command for a client frame that snoozes, unsnoozes or rates the conversation, or requests a callback.
     fn later(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {

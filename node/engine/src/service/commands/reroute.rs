@@ -1,4 +1,5 @@
-//! Reopening a conversation whose queue was deleted. The state cannot evaluate routing rules, so the node does it here.
+//! Finds a new queue for a conversation that is reopened after its queue was deleted. This runs on the node because the
+//! replicated state machine cannot evaluate routing rules.
 
 use policy::rules::{Classifier, RoutingOverrides, RuleContext, split_draw};
 use routing::command::{Author, Command, IdempotencyKey};
@@ -57,7 +58,7 @@ pub(super) async fn and_retry(
     Err(EngineError::Rejected(Rejection::QueueDeleted(conversation)))
 }
 
-/// Evaluates the current rules against the conversation's current attributes. Returns `None` if they name no queue.
+/// Evaluates the tenant's current routing rules for the conversation. Returns `None` if the rules select no queue.
 async fn classify(
     core: &dyn CommandExecutor,
     tenant: TenantId,

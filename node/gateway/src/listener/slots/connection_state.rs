@@ -1,7 +1,7 @@
-//! Tracks a connection's phase, deadlines and eviction flag.
+//! Tracks the state that determines when an HTTP connection times out or can be evicted.
 //!
-//! The connection's task, its stream and the slot table share this state. Only the connection's own task writes the
-//! phase and timestamps.
+//! The state is shared by the connection's task, its stream and the listener's connection table. Only the connection's
+//! own task writes the phase and timestamps.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,11 +19,13 @@ use super::ConnectionSlots;
 /// The value of `unread_since` when no response is buffered.
 const NOTHING_BUFFERED: u64 = u64::MAX;
 
-/// The phase that waits for request headers. It starts on connect, or with the first byte of a later request.
+/// The connection is waiting for request headers. This phase starts when the client connects, or when the first byte of
+/// a later request arrives.
 const HEAD: u8 = 0;
-/// The phase in which a handler is running.
+/// The connection is waiting for a request handler to return.
 const BUSY: u8 = 1;
-/// The phase between a response and the next request. A WebSocket stays in it until it authenticates.
+/// The connection is idle between a response and the next request. A WebSocket also stays in this phase until it
+/// authenticates.
 const IDLE: u8 = 2;
 /// The phase of an authenticated WebSocket, which enforces its own timeouts.
 const SETTLED: u8 = 3;
@@ -44,12 +46,13 @@ pub(in crate::listener) struct ConnectionState {
     /// The start of the current phase, in milliseconds after `began`.
     since: AtomicU64,
     unread: AtomicUsize,
-    /// The time of the last write progress, in milliseconds after `began`, or [`NOTHING_BUFFERED`].
+    /// The time when writing the response last made progress, in milliseconds after `began`. It is [`NOTHING_BUFFERED`]
+    /// if no response is pending.
     unread_since: AtomicU64,
     cut: AtomicBool,
     task: AtomicWaker,
-    /// The client address whose connection limit this connection counts toward. Written only while the listener's
-    /// connection table is locked.
+    /// The client address that this connection is counted under for the per-address limit. Written only while the
+    /// listener's connection table is locked.
     pub(in crate::listener) counted: Mutex<Option<IpAddr>>,
     /// The index in the list of evictable connections, or `usize::MAX` if unlisted. Written only while the listener's
     /// connection table is locked.

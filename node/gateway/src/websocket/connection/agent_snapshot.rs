@@ -130,8 +130,10 @@ impl Connection {
     }
 }
 
-/// Splits the conversations of an agent's snapshot into parts that each fit in a frame. A part ends once it reaches
-/// half the maximum frame size, because a single conversation never exceeds the other half.
+/// Splits an agent's conversations into groups that each fit in one WebSocket frame.
+///
+/// A new group starts when the current one reaches half the maximum frame size. This is safe because a single
+/// conversation never exceeds half a frame.
 fn parts(conversations: impl Iterator<Item = Conversation>) -> Vec<Vec<Conversation>> {
     let mut parts: Vec<Vec<Conversation>> = Vec::new();
     let mut bytes = FRAME_MAX_BYTES;

@@ -26,8 +26,8 @@ use crate::websocket::backend::{GatewayBackend, SubscriptionGuard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
 use crate::websocket::outbound::OutboundQueue;
 
-/// How long an agent continues to follow an ended conversation, because its final entries can arrive after the
-/// notification that it ended.
+/// How long an agent stays subscribed to a conversation after it ends. The final transcript entries can arrive after
+/// the notification that it ended.
 pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Followed {
@@ -39,8 +39,8 @@ pub(super) struct Followed {
     pub(super) by_assignment: bool,
     pub(super) ends_at: Option<Instant>,
     queued: bool,
-    /// Whether the engine has pushed the conversation's state since the last query for that state began. If so, the
-    /// query's result is ignored, because it may be older.
+    /// Whether a live update delivered the conversation's state after the latest query for it started. If so, the
+    /// query's result may be stale and is ignored.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
     pub(super) waiting: WaitStatusState,
@@ -78,7 +78,8 @@ impl Connection {
         }
     }
 
-    /// Starts the access check for following a conversation. `id` is `None` for a cursor resumed from `hello`.
+    /// Starts checking whether the caller may follow a conversation. `id` is the ID of the client's `follow` frame, or
+    /// `None` for a subscription resumed in the `hello` frame.
     pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
@@ -142,8 +143,8 @@ impl Connection {
         }
     }
 
-    /// Subscribes to a conversation. The first read waits until the subscription is confirmed, so that one read is
-    /// enough.
+    /// Subscribes to a conversation. The transcript is read only after the subscription is confirmed, so no entries can
+    /// be missed in between.
     ///
     /// If the conversation is already followed, this only cancels its expiry and updates `by_assignment`.
     pub(super) fn follow(
@@ -272,7 +273,7 @@ impl Connection {
         }
     }
 
-    /// Schedules a read of every subscription, because pushes may have been lost.
+    /// Schedules a catch-up read for every subscription. Call this when live updates may have been lost.
     pub(in crate::websocket) fn resync_all(&mut self) {
         let all: Vec<_> = self.conversations.keys().copied().collect();
         all.into_iter().for_each(|conversation| self.resync(conversation));

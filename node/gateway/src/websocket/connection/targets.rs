@@ -1,4 +1,4 @@
-//! Paginated search for the queues and agents that an agent can transfer a conversation to or invite.
+//! Paginated search for transfer and invitation targets, which are queues and other agents.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl Connection {
     }
 }
 
-/// Returns one page of targets: queues first, then agents, each ordered by ID.
+/// Returns one page of possible transfer targets. Queues come before agents, and each group is ordered by ID.
 async fn page(
     backend: &dyn GatewayBackend,
     tenant: TenantId,

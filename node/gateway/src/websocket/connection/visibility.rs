@@ -39,8 +39,10 @@ impl Connection {
         }
     }
 
-    /// Unfollows a conversation that the caller may no longer see, and sends `following_ended`. An agent who handled
-    /// the conversation until it closed first receives the entries up to the close.
+    /// Unsubscribes from a conversation that the caller may no longer see, and sends a `following_ended` frame.
+    ///
+    /// If the conversation has closed and the caller was handling it, the remaining entries up to the close are sent
+    /// first.
     pub(super) fn revoke_visibility(
         &mut self,
         view: &ConversationView,
@@ -72,8 +74,8 @@ impl Connection {
         out.push(&ServerFrame::FollowingEnded { conversation });
     }
 
-    /// Schedules a read of each conversation whose entries are held for an access check, in case the state update
-    /// needed for the check was lost. Called once per second.
+    /// Reloads each conversation whose transcript delivery is paused for an access check. The check needs a state
+    /// update, which may have been lost. Called once per second.
     pub(in crate::websocket) fn ask_lost_views(&mut self) {
         let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())
@@ -102,8 +104,8 @@ impl Connection {
         self.view_changed(view, out);
     }
 
-    /// Sends the client a conversation's new state and the transcript entries that were held until it arrived. The user
-    /// must be allowed to see the conversation in that state.
+    /// Sends the client a conversation's new state, along with any transcript entries that were waiting for an access
+    /// check. Call this only if the user may see the conversation in its new state.
     pub(super) fn view_changed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;

@@ -75,7 +75,8 @@ impl Connection {
     }
 }
 
-/// Returns the delay until the next query: a tenth of the median estimated wait, within fixed bounds.
+/// Returns how long to wait before refreshing the queue position. This is a tenth of the median estimated wait, clamped
+/// to a fixed range.
 fn pause(place: Option<&WaitStatus>) -> Duration {
     let estimate = place.and_then(|place| place.estimate);
     let tenth = estimate.map_or(WAIT_STATUS_INTERVAL_MIN, |estimate| {

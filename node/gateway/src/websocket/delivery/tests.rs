@@ -45,7 +45,8 @@ fn body(seq: u64) -> Body {
     }
 }
 
-/// Delivers `all` through the cursor while pushes are lost, duplicated and reordered, and reads are delayed or fail.
+/// Feeds the transcript `all` to `cursor` over a simulated unreliable connection, and returns the delivered entries.
+/// Live updates are lost, duplicated and reordered, and reads are delayed or fail.
 fn deliver(all: &[Entry], cursor: &mut EntryCursor, rng: &mut SmallRng) -> Vec<TranscriptEntry> {
     let (mut out, mut made, mut on_the_way, mut read_from) = (Vec::new(), 0, Vec::<Arc<Entry>>::new(), None);
     let mut lost = false;
@@ -141,7 +142,8 @@ fn hidden_entries_are_not_gaps_for_customers() {
     assert_eq!(out.len(), all.iter().filter(|e| e.kind.for_customer()).count());
 }
 
-/// Returns five entries: a message, a move to a queue, another message, the close and a rating.
+/// Returns a transcript of five entries: a message, a move to another queue, a second message, the closing entry and a
+/// rating.
 fn moved_and_closed() -> Vec<Entry> {
     let said = |seq| EntryKind::Message {
         author: Author::Customer,
@@ -230,7 +232,7 @@ fn item(agent_seq: u64) -> AgentItem {
     }
 }
 
-/// An item or snapshot received by an agent, with its sequence number.
+/// A notification or workspace snapshot that an agent received, with its sequence number.
 #[derive(Debug, PartialEq)]
 enum Seen {
     Item(u64),

@@ -20,7 +20,7 @@ async fn company(agents: u128) -> (Arc<World>, SocketAddr) {
     (world, node)
 }
 
-/// A connected user that numbers its commands.
+/// A connected test user. It assigns consecutive IDs to the commands that it sends.
 struct Person {
     raw: Raw,
     number: u64,
@@ -50,7 +50,7 @@ impl Person {
         self.raw.frame("entry").await;
     }
 
-    /// Signs in and accepts the resulting offer.
+    /// Signs in as an agent, accepts the first conversation offered, and returns the acknowledgment.
     async fn serves(&mut self) -> Value {
         self.number += 1;
         self.raw

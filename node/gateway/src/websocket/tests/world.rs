@@ -43,7 +43,8 @@ pub(super) const SUPERVISOR: AgentId = AgentId(99);
 /// The state shared by all simulated nodes.
 pub(super) struct World {
     inner: Mutex<Inner>,
-    /// The percentage of pushes that are dropped and followed by a resync. The same percentage is duplicated.
+    /// The percentage of live updates to drop. Each dropped update is followed by a resync request. The same percentage
+    /// of updates is duplicated.
     pub faults_percent: AtomicU64,
     /// Whether queries and commands fail with `NoLeader`.
     pub leaderless: AtomicBool,
@@ -167,7 +168,7 @@ impl World {
         self.rights.grow();
     }
 
-    /// Applies all commands before any client can react to the first.
+    /// Applies all commands under one lock, so that no client can act between them.
     pub(super) fn happens_at_once(&self, commands: impl IntoIterator<Item = Command>) {
         let mut inner = self.inner.lock();
         for command in commands {
@@ -175,7 +176,8 @@ impl World {
         }
     }
 
-    /// Applies commands without pushing their events, then sends the conversation's followers a resync.
+    /// Simulates lost live updates: applies commands without notifying subscribers, then tells the conversation's
+    /// subscribers to resynchronize.
     pub(super) fn happens_unheard(&self, conversation: ConversationId, commands: impl IntoIterator<Item = Command>) {
         let mut inner = self.inner.lock();
         let followers = std::mem::take(&mut inner.followers);
@@ -186,7 +188,7 @@ impl World {
         inner.push_to_followers(What::Conversation(conversation), &Push::Resync(conversation));
     }
 
-    /// Pushes a view again, even if it is stale.
+    /// Sends `view` to the conversation's subscribers as a live update, even if it is out of date.
     pub(super) fn repeat(&self, view: ConversationView) {
         let what = What::Conversation(view.conversation);
         self.inner

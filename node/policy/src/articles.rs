@@ -146,8 +146,10 @@ impl FromIterator<(String, Article)> for Index {
 }
 
 impl Index {
-    /// Finds the texts that contain `term` or a similar word. Maps each position in `texts` to the best similarity and
-    /// the weighted frequency.
+    /// Finds the article texts that contain `term` or a similar word, such as a misspelling.
+    ///
+    /// The result is keyed by index into `texts`. Each value holds the similarity of the closest word and the number of
+    /// occurrences, weighted by similarity.
     fn having(&self, term: &str) -> BTreeMap<usize, (f64, f64)> {
         let mut alike: Vec<_> = self.terms.get(term).map(|texts| (1.0, texts)).into_iter().collect();
         let is_word = term.len() <= WORD_MAX_BYTES && term.chars().all(|c| c.is_alphabetic() && !is_unspaced(c));
@@ -210,7 +212,8 @@ impl Index {
 mod tests {
     use super::*;
 
-    /// The expected scores are published in docs/administrators/knowledge-base.md.
+    /// Checks how often knowledge base search finds the right article for a set of sample questions. The expected
+    /// scores are published in docs/administrators/knowledge-base.md.
     #[test]
     fn questions_with_known_answers() {
         let mut file: BTreeMap<String, Vec<toml::Table>> =

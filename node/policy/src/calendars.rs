@@ -18,7 +18,7 @@ use routing::settings::{Calendar, CalendarException, CalendarSettings, OpenHours
 use crate::limits::{CALENDAR_DAYS, CALENDAR_DAYS_LEFT};
 use crate::time_zones::{TimeZones, current};
 
-/// The number of minutes in a day, which also denotes midnight as a closing time.
+/// The number of minutes in a day. As a closing time, this value means midnight at the end of the day.
 pub const DAY_MINUTES: u16 = 24 * 60;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// The weekday names used in tenant files, from Monday (day 1) to Sunday (day 7).
@@ -175,8 +175,10 @@ pub fn build(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, Ca
     })
 }
 
-/// Recomputes a calendar's open intervals from `from_ms` onward with the time zone database `zones`, and records that
-/// database's release. Earlier intervals are preserved unless they have ended by `now_ms`.
+/// Recomputes a calendar's open intervals from `from_ms` onward, using the time zone database `zones`.
+///
+/// The calendar records the version of that database. Intervals before `from_ms` are kept unless they have ended by
+/// `now_ms`.
 ///
 /// # Errors
 /// Returns an error if the calendar's settings are invalid or a date is outside the supported range.
@@ -208,10 +210,11 @@ pub fn rebuild(
     })
 }
 
-/// Computes the open intervals of a policy's calendars and the start times of the tenant's days, beginning at `now_ms`.
+/// Precomputes a policy's time data from `now_ms` onward: when each calendar is open, and when each day starts in the
+/// tenant's time zone.
 ///
-/// Calendars and the tenant's time zone are skipped if they are unchanged from the active policy `in_force`. The state
-/// machine then retains their current values, which keeps the command small.
+/// `in_force` is the currently active policy. A calendar or time zone that has not changed since then is skipped to
+/// keep the Raft command small. The state machine keeps its existing data.
 ///
 /// # Errors
 /// Returns the name of the first invalid calendar with its error. If the tenant's time zone is invalid, the name is
@@ -254,8 +257,8 @@ pub fn extend(
     Ok((until_ms > calendar.covered_until_ms).then_some((hours, until_ms)))
 }
 
-/// Returns the open intervals from `from_ms` onward and the end of their coverage, at most `CALENDAR_DAYS` days after
-/// `now_ms`.
+/// Computes a calendar's open intervals from `from_ms` until at most `CALENDAR_DAYS` days after `now_ms`. Returns the
+/// intervals and the end of the computed period.
 fn hours(
     zones: &TimeZones,
     settings: &CalendarSettings,
@@ -317,8 +320,10 @@ fn hours_of(
     hours
 }
 
-/// Returns the start time of each local day in a time zone, from today to [`CALENDAR_DAYS`] days ahead. An empty
-/// `zone_name` means UTC, which needs no list and returns an empty one.
+/// Returns the start time of each local day in a time zone, from today to [`CALENDAR_DAYS`] days ahead.
+///
+/// An empty `zone_name` means UTC. The list is then empty, because UTC days have a fixed length and need no
+/// precomputing.
 ///
 /// # Errors
 /// Returns an error if the time zone is unknown or a date is outside the supported range.
@@ -399,7 +404,8 @@ enum Ambiguity {
     Second,
 }
 
-/// Converts a minute of a local day to Unix milliseconds. Minute 1440 is the following midnight.
+/// Converts a local time, given as minutes since midnight on `day`, to Unix milliseconds. Minute 1440 is midnight at
+/// the end of that day.
 fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Ambiguity) -> Result<Millis, CalendarError> {
     let out_of_range = |_| CalendarError::OutOfRange(Millis::MAX);
     let (day, minute) = if minute >= DAY_MINUTES {

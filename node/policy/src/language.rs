@@ -10,14 +10,15 @@ use std::sync::LazyLock;
 use encoding_rs::{BIG5, Encoding, GBK, SHIFT_JIS};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-/// The number of bytes at the start of a text that language detection examines.
+/// Language detection examines only this many bytes at the start of a text.
 const READ_MAX_BYTES: usize = 2_000;
-/// The Latin-script languages that can be detected. The other lists in `words.txt` only prevent false matches.
+/// The Latin-script languages that can be detected. `words.txt` also covers other languages, but only to avoid
+/// mistaking them for these.
 const LATIN: [&str; 3] = ["en", "de", "es"];
-/// Chinese particles and pronouns that rarely occur in Japanese text without kana.
+/// Characters that suggest a text is Chinese rather than Japanese: particles and pronouns that are rare in Japanese.
 const CHINESE: &str = "我你您他她們嗎呢吧啊這那哪很沒麼幫";
 
-/// A map from each word to the languages whose lists contain it.
+/// Maps each common word in `words.txt` to the languages that use it, for language detection.
 static WORDS: LazyLock<HashMap<&str, BTreeSet<&str>>> = LazyLock::new(|| {
     let mut words: HashMap<_, BTreeSet<_>> = HashMap::new();
     for (list, word) in lists() {
@@ -162,7 +163,7 @@ fn by_words(words: &[&str], text: &str) -> Option<&'static str> {
     (is_alone && is_enough && LATIN.contains(best)).then_some(*best)
 }
 
-/// Guesses the language of an unlisted word from its letters and suffix.
+/// Guesses a word's language from its letters and suffix. Used for words that are not in `words.txt`.
 fn by_form(word: &str) -> Option<&'static str> {
     let ends = |endings: &[&str]| word.len() > 6 && endings.iter().any(|ending| word.ends_with(ending));
     match word {
@@ -174,8 +175,10 @@ fn by_form(word: &str) -> Option<&'static str> {
     }
 }
 
-/// Distinguishes Japanese from Chinese in text without kana. The two simplified their characters differently, and each
-/// legacy encoding lists the characters in common use.
+/// Guesses whether a text without kana is Japanese or Chinese.
+///
+/// The two languages simplified their characters differently. Legacy encodings (Shift JIS, GBK and Big5) serve as lists
+/// of the characters that are common in each language.
 fn by_characters(text: &str) -> Option<&'static str> {
     let is_all_in = |encoding: &'static Encoding, first: std::ops::RangeInclusive<u8>, second_min: u8| {
         text.chars().filter(|c| is_han(*c) && *c != '々').all(|c| {
@@ -231,7 +234,8 @@ mod tests {
         }
     }
 
-    /// The expected scores are published in docs/administrators/ai.md.
+    /// Checks that language detection identifies 482 of 500 short messages and misidentifies none. These results are
+    /// published in docs/administrators/ai.md.
     #[test]
     fn accuracy_on_500_short_messages() {
         let (mut right, mut unknown, mut wrong) = (0, Vec::new(), Vec::new());

@@ -52,8 +52,8 @@ pub enum FindingSubject {
     Queue(QueueId),
     /// The agent with this ID.
     Agent(AgentId),
-    /// A routing rule, by zero-based index. The second value is the index of a part if the finding concerns one part of
-    /// a weighted split.
+    /// A routing rule, by zero-based index. If the rule splits traffic by weight, the second value can identify one
+    /// branch of the split.
     Rule(usize, Option<usize>),
     /// The fallback, which routes conversations that match no rule.
     Fallback,
@@ -220,7 +220,7 @@ pub fn lint(policy: &Policy, agents: &Agents, now_ms: Millis) -> Vec<Finding> {
     look.found
 }
 
-/// Returns whether any finding is an error, which means that the policy must be rejected.
+/// Returns whether the policy must be rejected, which is the case if any lint finding is an error.
 pub fn refused(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| finding.severity == Severity::Error)
 }
@@ -318,8 +318,8 @@ impl<'a> Linter<'a> {
         self.members.get(&queue).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether any agent in the queue, including its backup agents, has the `required` skills after the queue
-    /// has relaxed the requirements as far as it can.
+    /// Returns whether any agent in the queue, including backup agents, has the `required` skills. Skill requirements
+    /// are first lowered as far as the queue's relaxation steps allow.
     fn can_serve(&self, queue: QueueId, settings: &QueueSettings, required: &[Requirement]) -> bool {
         let relaxed = relaxed(settings, required);
         self.members(queue).iter().any(|(agent, how)| {
@@ -331,7 +331,8 @@ impl<'a> Linter<'a> {
     }
 }
 
-/// Returns the skill requirements that remain after the queue's last relaxation step.
+/// Returns the skill requirements that remain after all of a queue's relaxation steps, which lower or drop requirements
+/// as a conversation waits.
 fn relaxed(settings: &QueueSettings, required: &[Requirement]) -> Vec<Requirement> {
     let mut left = required.to_vec();
     for step in &settings.relaxations {

@@ -1,9 +1,11 @@
-//! Former names of resource kinds, keys and values. They are rejected with an error that names the replacement.
+//! Former names of configuration resource kinds, keys and values. Using a former name causes an error that gives the
+//! current one.
 
-/// Each row has a location in a tenant file, the old name and the new name. Durations are listed without `_ms`.
+/// The renamed configuration settings, as `(location in a tenant file, old name, new name)`. Duration keys are listed
+/// without their `_ms` suffix.
 ///
-/// An empty location is the top level, which holds the resource kinds. `[]` marks a list. A trailing `=` means that the names are values
-/// of that key.
+/// In a location, `[]` marks a list, and a trailing `=` means that a value of the key was renamed. An empty location is
+/// the top level, which holds the resource kinds.
 const RENAMES: &[(&str, &str, &str)] = &[
     ("", "macro", "canned_response"),
     ("", "mask", "redaction_rule"),
@@ -91,10 +93,11 @@ const RENAMES: &[(&str, &str, &str)] = &[
     ("agent[]", "lease_hold", "disconnect_grace"),
 ];
 
-/// Keys that tenant files expand before the schema is applied, so no schema lists them.
+/// Keys that exist only in tenant files. They are converted to other keys before schema validation, so no schema lists
+/// them.
 const FILE_ONLY: [&str; 2] = ["aging_step", "scim_token_env"];
 
-/// Returns a hint that names the replacement of `given`, if `given` is the former name of one of the `known` names.
+/// Returns a "was renamed to" hint for an error message if `given` is the former name of one of the `known` names.
 pub fn hint<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let stem = given.trim_end_matches("_ms");
     let known: Vec<&str> = known.into_iter().map(|name| name.trim_end_matches("_ms")).collect();
@@ -113,7 +116,7 @@ mod tests {
     use crate::schema_reader::{self, NoNames, json_tree};
     use crate::tenant_file::TenantFile;
 
-    /// Returns the errors of a tenant file that has `name` at `location`.
+    /// Parses a tenant file that uses `name` at the path `location`, and returns the validation errors.
     fn errors_with(location: &str, name: &str) -> String {
         let (path, mut toml) = match location.strip_suffix('=') {
             Some(path) => (path, format!("{name:?}")),

@@ -62,7 +62,7 @@ pub use webhook::Webhook;
 pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
-/// All resource kinds, ordered so that each kind comes after the kinds that it can refer to.
+/// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
 pub const KINDS: [Kind; 20] = [
     Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),

@@ -34,7 +34,7 @@ use protocol::attribute::origin::{TAG, for_rules};
 pub use check::{Position, RuleError, check, check_all, constant};
 pub(crate) use check::{check_expression, compile_over, without_values};
 
-/// The capacity of the cache of compiled programs.
+/// The maximum number of compiled CEL programs to cache for routing rules.
 const PROGRAM_CACHE_CAPACITY: u64 = 4_096;
 
 /// The conversation data available to routing rules.
@@ -65,7 +65,7 @@ pub struct RoutingOverrides {
     pub preferred_agent: Option<Preference>,
 }
 
-/// The result of evaluating routing rules for a conversation.
+/// The result of evaluating routing rules for a conversation: how to route it, and which rules failed to evaluate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Classified {
     /// The queues, priority and skill requirements to route the conversation with.
@@ -103,17 +103,17 @@ impl Default for Classifier {
     }
 }
 
-/// Returns the pseudorandom number that selects a part of a weighted split. It is derived from the conversation ID, so
-/// reclassifying a conversation selects the same part.
+/// Returns the pseudorandom number used to pick an outcome when a routing rule splits traffic by weight. It is derived
+/// from the conversation ID, so a conversation always gets the same outcome.
 pub fn split_draw(conversation: ConversationId) -> u64 {
     const SPLITS: u64 = 0x73_706c_6974;
     SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64 ^ SPLITS).draw()
 }
 
-/// Returns the classification for conversations that match no rule.
+/// Returns the routing for conversations that match no rule.
 ///
-/// If the tenant has configured a fallback, pass it as `said`, and it is returned. Without one, a tenant with no rules
-/// and exactly one queue falls back to that queue. Otherwise the result is `None`.
+/// `said` is the tenant's configured fallback, which is returned if present. Otherwise, a tenant with no rules and
+/// exactly one queue falls back to that queue. In all other cases the result is `None`.
 pub fn fallback(
     rules: &[Rule],
     said: Option<&Classification>,
@@ -140,7 +140,7 @@ impl Classifier {
     /// Classifies a conversation with the first matching rule or the fallback, and then applies the overrides in
     /// `wishes`.
     ///
-    /// `draw` selects a part of a weighted split. Obtain it from [`split_draw`].
+    /// `draw` picks the outcome if the rule splits traffic by weight. Obtain it from [`split_draw`].
     ///
     /// # Errors
     /// Returns an error if no rule, fallback or override provides a queue, or if the result has too many queues or
@@ -256,7 +256,8 @@ fn grant(wishes: &RoutingOverrides, classification: &mut Classification) -> Resu
     Ok(())
 }
 
-/// Merges `wished` into `given`, sorted by skill. A skill that occurs twice gets the higher level.
+/// Adds the skill requirements in `wished` to `given`, and sorts the result by skill. A skill in both lists gets the
+/// higher level.
 fn merge(given: &mut Vec<Requirement>, wished: &[Requirement]) {
     let mut levels: BTreeMap<_, u8> = BTreeMap::new();
     for requirement in given.drain(..).chain(wished.iter().cloned()) {

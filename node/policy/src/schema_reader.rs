@@ -74,7 +74,8 @@ impl Kind {
         }
     }
 
-    /// Returns the kind that a schema refers to. IDs are recognized by their `pattern`, and skills by their `format`.
+    /// Returns whether a schema describes a reference to a queue, agent, calendar or skill, and to which. IDs are
+    /// recognized by their `pattern`, and skills by their `format`.
     fn of(schema: &Value) -> Option<Self> {
         let begins = |prefix: &str| {
             schema["pattern"]
@@ -91,7 +92,7 @@ impl Kind {
     }
 }
 
-/// A resolver from the names of queues, agents, calendars and skills to their IDs.
+/// Resolves the names of queues, agents, calendars and skills to their IDs.
 pub trait Names {
     /// Resolves `name` to an ID string. Returns `None` if names are not supported, in which case the input must be an
     /// ID.
@@ -167,8 +168,8 @@ impl Schema {
     }
 }
 
-/// The allowed range of each enum variant that holds an integer, as `(variant name, minimum, maximum)`. Derived schemas
-/// cannot express these bounds.
+/// Bounds for enum variants that hold an integer, as `(variant name, minimum, maximum)`. They are listed here because
+/// the OpenAPI derive macro cannot express them.
 const FORMS: [(&str, u64, u64); 5] = [
     ("raise_priority", 0, PRIORITY_MAX as u64),
     ("priority", 0, PRIORITY_MAX as u64),
@@ -245,8 +246,8 @@ fn takes(schema: &Value, kind: &str) -> bool {
     }
 }
 
-/// Returns the tag of one variant of a tagged enum schema: the name and value of the property that allows only one
-/// string.
+/// Returns the name and value of the tag field in the schema of a tagged enum variant. The tag is recognized as the
+/// property with exactly one allowed string.
 pub fn tag_of(branch: &Value) -> Option<(&str, &str)> {
     branch["properties"]
         .as_object()?
@@ -454,7 +455,7 @@ impl<'a> Reader<'a> {
         read.into()
     }
 
-    /// Returns a map key, resolved to an ID if the schema's keys are IDs.
+    /// Returns the key to use for a map entry. If the schema expects IDs as keys, a name is resolved to its ID.
     fn key(&mut self, schema: &'a Value, key: &str, value: &Item) -> String {
         let names = schema.get("propertyNames").map(|names| self.resolved(names));
         let Some((kind, names)) = names.and_then(|names| Some((Kind::of(names)?, names))) else {
@@ -469,8 +470,8 @@ impl<'a> Reader<'a> {
         id.as_str().unwrap_or(key).to_owned()
     }
 
-    /// Reads a `oneOf` or `anyOf` value: a string variant, an externally or internally tagged table, or a value of
-    /// another type.
+    /// Validates and converts a value whose schema is a `oneOf` or `anyOf`. The value may be an enum variant, written
+    /// as a string or a tagged table, or any other allowed type.
     fn one_of(&mut self, branches: &'a [Value], item: &Item, ms: bool) -> Value {
         let resolved: Vec<&Value> = branches.iter().map(|branch| self.resolved(branch)).collect();
         if let RawValue::Null = item.value
@@ -577,7 +578,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the advice for an unknown name: its new name if it was renamed, otherwise the nearest known name.
+/// Returns an error hint for an unknown name. The hint gives the new name if it was renamed, and otherwise suggests the
+/// most similar known name.
 pub(crate) fn correction(given: &str, known: &[&str]) -> String {
     renames::hint(given, known.iter().copied()).unwrap_or_else(|| suggestion(given, known.iter().copied()))
 }

@@ -1,7 +1,7 @@
 //! The JSON representations of routing settings, shared by the API and tenant files.
 //!
-//! This module covers the settings that the `routing` crate stores in a different form. Others, such as queue settings,
-//! use that crate's types directly. Omitted fields take its defaults.
+//! This module defines types only where the JSON differs from the form that the `routing` crate stores. Other settings,
+//! such as queues, use that crate's types directly. Omitted fields take the `routing` crate's defaults.
 
 mod agent;
 mod policy;

@@ -35,7 +35,7 @@ use protocol::token::TenantKey;
 
 /// A tenant's configuration, parsed from a TOML file.
 ///
-/// IDs in it are provisional. Each is the 1-based position of the object in its list.
+/// Queues, agents and calendars have placeholder IDs at this stage: their 1-based positions in the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TenantFile {
     /// The tenant's name, from the `[tenant]` table.
@@ -50,20 +50,21 @@ pub struct TenantFile {
     pub rules: Vec<Rule>,
     /// The routing for conversations that match no rule.
     pub fallback: Option<Classification>,
-    /// The keys that verify the tenant's tokens.
+    /// The keys that verify the signatures of the tenant's authentication tokens.
     pub keys: Vec<TenantKey>,
     /// The staff sign-in settings, if the file has a `[login]` table.
     pub login: Option<Login>,
     /// The business hours calendars, in file order.
     pub calendars: Vec<CalendarSettings>,
-    /// The tenant-wide routing settings. Day start times are computed later, when the file is applied.
+    /// The tenant-wide routing settings. The start times of the tenant's local days are computed later, when the file
+    /// is applied.
     pub routing: RoutingSettings,
     /// The configuration resources, such as webhooks, bots and canned responses.
     pub resources: Vec<DeclaredResource>,
-    /// The previous names declared with `was`.
+    /// The previous names of renamed objects, as declared with the `was` key.
     pub were: PreviousNames,
-    /// The names of agents that a policy file refers to without declaring them. Until the file is applied, they have
-    /// placeholder IDs that are numbered after the declared [`TenantFile::agents`].
+    /// The names of agents that the file refers to but does not declare, which is allowed in a file without agents and
+    /// keys. Their placeholder IDs follow those of [`TenantFile::agents`].
     pub agents_elsewhere: Vec<String>,
     /// The line number of each setting in the file.
     pub places: LineIndex,

@@ -334,7 +334,7 @@ impl<'a> Reader<'a> {
         mistakes.add(InputLocation::Line(self.line_of(key)), &self.path_of(key), wrong, right);
     }
 
-    /// Returns the raw value of `key`, if present, and marks the key as known.
+    /// Returns the raw value of `key`, if present. The key is marked as read and will not be reported as unknown.
     pub fn item(&mut self, key: &'static str) -> Option<&'a Item> {
         self.known.push(key);
         self.table.get(key).map(|(_, item)| item)

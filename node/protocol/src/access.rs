@@ -9,10 +9,12 @@
 //! or self-assign those waiting in their queues. Supervisors can access all of the tenant's conversations. An
 //! inaccessible conversation is reported as `unknown_conversation`, so that callers cannot probe for IDs.
 //!
-//! A command that carries an agent and an epoch is *fenced* ([`Identity::is_fenced`]) and skips the second check. The
-//! state machine verifies both values, and only it can answer the retry of a command that ended the assignment, such as
-//! a close, transfer or decline. The same applies when a participant answers an invitation, whispers, leaves or ends a
-//! snooze. The service layer filters the resulting rejections so that they do not reveal inaccessible conversations.
+//! An agent's command carries an *epoch*, a number that identifies the agent's offer or assignment. Such a command is
+//! *fenced* ([`Identity::is_fenced`]): it skips the second check, and the state machine verifies the agent and epoch
+//! instead. This allows an agent to retry a close, transfer or decline after the first attempt has ended their access.
+//!
+//! The second check is also skipped when a participant answers an invitation, whispers, leaves or ends a snooze. The
+//! service layer filters the state machine's rejections so that they do not reveal inaccessible conversations.
 //! Customers are never fenced, so their commands always need the second check.
 //!
 //! Every query and command runs in the identity's tenant. [`Viewer`] decides which parts of an accessible conversation
@@ -75,7 +77,7 @@ pub enum Action {
     PostMessage,
     /// Add an internal note.
     PostNote,
-    /// Advance the caller's read cursor.
+    /// Mark the conversation's messages as read.
     MarkRead,
     /// Send a typing indicator.
     Typing,
@@ -117,9 +119,9 @@ pub enum Action {
     AnswerInvitation,
     /// Join the conversation as a supervisor, to monitor, whisper or barge in.
     JoinAs,
-    /// Leave the conversation as a participant.
+    /// Leave a conversation that the caller joined as a participant.
     Leave,
-    /// Remove a participant or cancel their invitation.
+    /// Remove a participant from the conversation, or cancel an agent's pending invitation.
     RemoveParticipant,
     /// Complete a warm transfer by making a participant the assignee.
     CompleteTransfer,
@@ -127,7 +129,7 @@ pub enum Action {
     Whisper,
     /// Snooze the conversation.
     Schedule,
-    /// End the conversation's snooze early.
+    /// Wake a snoozed conversation before its scheduled time.
     CancelSchedule,
     /// Request a callback for a waiting customer.
     RequestCallback,
@@ -188,13 +190,14 @@ pub enum Denied {
     /// The caller lacks permission for the action. Contains a human-readable reason.
     #[error("not permitted: {0}")]
     Forbidden(&'static str),
-    /// An agent did not specify the epoch that identifies their offer or assignment.
+    /// An agent's request lacks the required epoch, the number that identifies their current offer or assignment.
     #[error("agents must specify the `epoch` of the offer or assignment")]
     EpochMissing,
 }
 
 impl Identity {
-    /// Returns the principal to which the caller's commands are attributed. A supervisor counts as an agent.
+    /// Returns the user or API key to record as the source of the caller's commands. Supervisors are recorded as
+    /// agents.
     pub fn principal(&self) -> Principal {
         match &self.who {
             IdentityKind::Customer(customer) => Principal::Customer(customer.clone()),
@@ -203,7 +206,8 @@ impl Identity {
         }
     }
 
-    /// Returns the idempotency key for command `number` of the caller's client `instance`.
+    /// Builds the idempotency key for one of the caller's commands. `instance` identifies the client instance, and
+    /// `number` identifies the command within it.
     pub fn key(&self, instance: u64, number: u64) -> IdempotencyKey {
         IdempotencyKey {
             principal: self.principal(),
@@ -212,7 +216,8 @@ impl Identity {
         }
     }
 
-    /// Returns the owner of the caller's read cursor and typing indicator, or `None` for an administrator.
+    /// Returns the identity used for the caller's read receipts and typing indicators. Returns `None` for an
+    /// administrator, who has neither.
     pub fn reader(&self) -> Option<Reader> {
         match &self.who {
             IdentityKind::Customer(_) => Some(Reader::Customer),
@@ -242,8 +247,10 @@ impl Identity {
         matches!(self.who, IdentityKind::Supervisor { .. } | IdentityKind::Admin(_))
     }
 
-    /// Returns whether the caller's command can skip the per-conversation access check, because the state machine
-    /// verifies its agent and assignment epoch. This is true for agents, and for supervisors who give an `epoch`.
+    /// Returns whether the caller's command can skip the per-conversation access check.
+    ///
+    /// This is true for agents, and for supervisors who supply an `epoch`, the number that identifies an assignment.
+    /// The state machine then checks that the assignment is theirs.
     pub fn is_fenced(&self, epoch: Option<Epoch>) -> bool {
         match &self.who {
             IdentityKind::Agent { .. } => true,
@@ -254,8 +261,9 @@ impl Identity {
 
     /// Returns the author to record for the caller's command.
     ///
-    /// An agent or supervisor who gives an `epoch` acts as the assignee. A supervisor without one acts with supervisor
-    /// authority, as an administrator always does. The epoch is ignored for customers.
+    /// `epoch` is the number that identifies an assignment. An agent or supervisor who supplies it acts as the
+    /// assignee. Administrators, and supervisors without an `epoch`, act with supervisor authority. It is ignored for
+    /// customers.
     ///
     /// # Errors
     /// Returns [`Denied::EpochMissing`] if the caller is an agent and `epoch` is `None`.
@@ -272,13 +280,13 @@ impl Identity {
         }
     }
 
-    /// Returns the author to record for a message to the customer.
+    /// Returns the author to record for a message that the customer can see.
     ///
-    /// An agent or supervisor who is a participant and gives no `epoch` writes as a participant. Otherwise this is the
-    /// same as [`Self::author`].
+    /// This is the same as [`Self::author`], except that staff who joined the conversation as participants can write
+    /// without an assignment `epoch`.
     ///
-    /// `view` is `None` if the caller cannot see the conversation. An agent is then treated as a former participant,
-    /// and the state machine decides whether the message is a retry.
+    /// Pass `None` as `view` if the caller cannot see the conversation. An agent is then assumed to be a former
+    /// participant who may be retrying a message, which the state machine verifies.
     ///
     /// # Errors
     /// Returns [`Denied::EpochMissing`] if an agent who is not a participant gives no `epoch`.
@@ -293,10 +301,11 @@ impl Identity {
         }
     }
 
-    /// Returns whether the caller is directly involved in the conversation.
+    /// Returns whether the caller is directly involved in the conversation. Reads by staff who are not involved are
+    /// recorded in the audit log.
     ///
-    /// This covers its customer and any agent who is assigned to it, was offered it, participates, is invited or
-    /// mentioned, or whose return would end its snooze. Reads by other staff are recorded in the audit log.
+    /// The customer is always involved. An agent is involved if they are assigned, participating, invited or mentioned,
+    /// or have been offered the conversation. So is an agent that a snoozed conversation is waiting for.
     pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(customer) => *customer == view.customer,
@@ -351,9 +360,10 @@ fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
     view.features.mentioned.contains(&agent)
 }
 
-/// Returns the conversation's assignee as of the last of `entries`.
+/// Returns the assignee according to the most recent assignment change in the transcript `entries`.
 ///
-/// Returns `Some(None)` if the last assignee left, and `None` if the entries contain no change of assignee.
+/// Returns `Some(None)` if that change left the conversation unassigned, and `None` if the entries contain no such
+/// change.
 pub fn last_assignee(entries: &[Entry]) -> Option<Option<AgentId>> {
     entries.iter().rev().find_map(|entry| match entry.kind {
         EntryKind::Joined { agent } | EntryKind::TookOver { agent } => Some(Some(agent)),
@@ -366,8 +376,8 @@ fn waits_for(agent: AgentId, schedule: &Schedule) -> bool {
     matches!(schedule.until, ScheduleUntil::AgentReturns { agent: whom, .. } if whom == agent)
 }
 
-/// Returns the agent's participant role in the conversation, or `None` if they are not a participant. The assignee does
-/// not count as one.
+/// Returns the role in which `agent` has joined the conversation, or `None` if they have not. The assignee is not
+/// considered a participant and has no role.
 pub fn role_in(agent: AgentId, view: &ConversationView) -> Option<Role> {
     let found = view.participants.iter().find(|(participant, _)| *participant == agent);
     found.map(|(_, role)| *role)

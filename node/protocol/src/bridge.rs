@@ -1,6 +1,6 @@
-//! Messages between the voice bridge, which handles SIP and audio, and the nodes.
+//! Messages between the server nodes and the voice bridge, the process that handles SIP and audio for phone calls.
 //!
-//! Each side always sends its complete view of a call, so messages may safely be lost or repeated.
+//! Each message carries the sender's complete view of a call, so lost or repeated messages do no harm.
 
 use routing::ids::{AgentId, ConversationId};
 use serde::{Deserialize, Serialize};
@@ -10,16 +10,16 @@ use utoipa::ToSchema;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LegState {
-    /// There is no leg, because the caller is waiting for a callback.
+    /// The caller is not on the line, because they are waiting for a callback.
     #[default]
     Absent,
-    /// The leg is ringing and has not been answered yet.
+    /// The phone is ringing and has not been answered yet.
     Ringing,
-    /// The leg is connected.
+    /// The person has answered and is connected.
     Up,
     /// The person hung up.
     HungUp,
-    /// The leg was rejected, was not answered, or lost its connection.
+    /// The call to this person was rejected, was not answered, or lost its connection.
     Failed,
 }
 
@@ -38,35 +38,35 @@ pub struct CallReport {
     /// The phone number that the caller dialed.
     #[schema(max_length = 64)]
     pub to: String,
-    /// The state of the caller's leg.
+    /// The state of the caller's phone connection.
     pub caller: LegState,
     /// Whether the caller pressed the key that requests a callback.
     pub wants_callback: bool,
     /// Whether a callback failed in the phone network and should be retried later.
     pub try_later: bool,
-    /// The call legs that connect agents.
+    /// The state of each agent's connection to the call.
     #[schema(max_items = 32)]
     pub legs: Vec<LegReport>,
-    /// The `answered` value of the latest call plan that the bridge received. It identifies the last assignment whose
-    /// agent is recorded as having spoken with the caller.
+    /// The `answered` value from the latest call plan, echoed back by the voice bridge. It prevents the node from
+    /// recording twice that the same agent answered the call.
     pub answered: Option<u64>,
 }
 
-/// The state of one agent's call leg, as reported by the voice bridge.
+/// The state of one agent's connection to a phone call, as reported by the voice bridge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LegReport {
-    /// The agent whom the leg connects.
+    /// The agent on this connection.
     pub agent: AgentId,
-    /// The number that identifies the offer or invitation for which this leg was created. It is copied from the agent's
-    /// `turn` in the call plan.
+    /// Identifies the offer or invitation that this connection was made for. The voice bridge copies it from the
+    /// agent's `turn` in the call plan.
     pub turn: u64,
-    /// The current state of the leg.
+    /// The state of the agent's connection, such as ringing or connected.
     pub state: LegState,
     /// The SIP status code with which the agent's phone rejected the call, if it did.
     #[serde(default)]
     pub status: Option<u16>,
-    /// The name of the agent or queue to which the phone asked to transfer the caller (SIP REFER).
+    /// The name of the target agent or queue, if the agent's phone requested a transfer (SIP REFER).
     #[serde(default)]
     #[schema(max_length = 64)]
     pub refer_to: Option<String>,
@@ -97,8 +97,8 @@ pub enum SeatRole {
 pub struct CallSeat {
     /// The ID of the agent or supervisor.
     pub agent: AgentId,
-    /// A number that identifies the agent's offer or invitation. If the agent's phone rejects the call, only the offer
-    /// or invitation with this number ends.
+    /// A number that identifies the agent's current offer or invitation. The voice bridge reports it back, which
+    /// prevents a late rejection from canceling a newer offer.
     pub turn: u64,
     /// The agent's role in the call.
     pub role: SeatRole,
@@ -119,7 +119,7 @@ pub enum CallStage {
     Hold,
     /// The caller hears that they will be called back, and is then disconnected.
     Release,
-    /// The call is over, and all legs are disconnected.
+    /// The call is over, and everyone is disconnected.
     Over,
 }
 
@@ -128,11 +128,11 @@ pub enum CallStage {
 pub struct CallPlan {
     /// The call's conversation, or `null` if no queue accepts the call.
     pub conversation: Option<ConversationId>,
-    /// An opaque marker of the call's current state. Pass it when waiting for the next change.
+    /// An opaque token for the call's current state. Pass it back to the node to wait until the state changes.
     pub mark: String,
     /// What the voice bridge should do with the caller, such as play hold music or connect them to agents.
     pub stage: CallStage,
-    /// The staff who should be connected. The bridge disconnects all other agent legs.
+    /// The staff who should be connected to the call. The voice bridge disconnects all other agents.
     pub seats: Vec<CallSeat>,
     /// The number at which the caller can be called back, or `null` if no callback is available.
     pub callback: Option<String>,
@@ -144,14 +144,16 @@ pub struct CallPlan {
     pub announce_every_ms: u64,
     /// Whether to record the audio that the caller sends and hears.
     pub record: bool,
-    /// The epoch of the latest assignment whose agent is recorded as having spoken with the caller.
+    /// Identifies the most recent assignment in which the agent answered the call, by its epoch (sequence number).
+    /// `null` if no agent has answered yet.
     pub answered: Option<u64>,
 }
 
-/// The phone calls that are still open.
+/// The phone calls whose conversations are still open.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OpenCalls {
-    /// One report per open call, with no call legs connected.
+    /// One report for each open call. The reports show nobody as connected, because only the voice bridge knows the
+    /// connection states.
     pub calls: Vec<CallReport>,
 }
 

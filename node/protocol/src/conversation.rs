@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 
-/// The author of a message, or the owner of a read cursor or typing indicator.
+/// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "role", rename_all = "snake_case")]
 pub enum Party {
@@ -33,17 +33,18 @@ pub enum Party {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         api_key: Option<String>,
     },
-    /// The platform, for automatic messages.
+    /// The server itself, which sends automatic messages.
     System,
     /// An external participant, such as a courier or a seller.
     External {
         /// The external participant's display name in this conversation.
         name: String,
     },
-    /// The provider of the customer's channel, such as an SMS service. Its read cursor marks the last message that it
+    /// The messaging provider, such as an SMS service. Its read position marks the last message that the provider
     /// accepted for delivery. Visible only to staff.
     Provider,
-    /// The customer's device. Its read cursor marks the last message that was delivered to it. Visible only to staff.
+    /// The customer's device. Its read position marks the last message that was delivered to the device. Visible only
+    /// to staff.
     Device,
 }
 
@@ -172,7 +173,7 @@ pub enum EntryContent {
     Scheduled {
         /// The latest time at which the snooze ends, in milliseconds since the Unix epoch.
         at_ms: Millis,
-        /// The agent whose return ends the snooze early, if any.
+        /// If set, the conversation wakes from its snooze as soon as this agent becomes available.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         agent: Option<AgentId>,
         /// Whether the conversation keeps its original arrival time, and thus its queue position, when the snooze ends.

@@ -9,7 +9,7 @@ use routing::settings::CalendarSettings;
 use super::{FindingSubject, Linter, spot, step};
 use crate::calendars::{DAY_MINUTES, ExceptionDate, WEEKDAYS, build, check, clock, days_until};
 
-/// The minimum number of days ahead that a calendar's dated exceptions should reach.
+/// The linter warns if a calendar's last dated exception, such as a holiday, is fewer than this many days away.
 const HOLIDAYS_AHEAD_DAYS: i64 = 60;
 
 impl Linter<'_> {
@@ -59,7 +59,7 @@ impl Linter<'_> {
             }
         }
     }
-    /// Warns about ranges such as `00:00-23:59`. The end is exclusive, but is often mistaken for the last open minute.
+    /// Warns about opening hours such as `00:00-23:59`, which leave a one-minute gap because the end time is exclusive.
     fn lost_minutes(&mut self, id: CalendarId, settings: &CalendarSettings) {
         // Weekdays with the same gap share one warning.
         let mut weekly: BTreeMap<LostMinute, Vec<&str>> = BTreeMap::new();

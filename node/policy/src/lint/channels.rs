@@ -62,8 +62,8 @@ impl Linter<'_> {
         members.any(|(agent, _)| agent.capacity.serves(channel))
     }
 
-    /// Returns whether an agent accepts conversations on `channel` in the queue `first`, or in a queue that escalations
-    /// lead to from there.
+    /// Returns whether a conversation on `channel` that starts in the queue `first` can reach an agent, either there or
+    /// after escalation to another queue.
     fn reaches_agent(&self, first: QueueId, channel: &Channel) -> bool {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![first]);
         while let Some(queue) = pending.pop() {

@@ -1,4 +1,4 @@
-//! Lints for moves between queues, including cycles.
+//! Lints for settings that move conversations from one queue to another, including moves that form a cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +91,8 @@ impl Linter<'_> {
         self.mixed_circles();
     }
 
-    /// Reports an error for each cycle whose moves all satisfy `of_kind`.
+    /// Reports an error for each cycle of queues that pass conversations to one another. Only moves accepted by the
+    /// filter `of_kind` are considered.
     fn circles(&mut self, code: &'static str, what: &str, of_kind: impl Fn(MoveReason) -> bool) {
         let mut edges: BTreeMap<QueueId, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
         for (id, settings) in &self.policy.queues {
@@ -103,7 +104,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Warns about cycles that mix escalations and closed queues. Such a cycle ends when the closed queue opens.
+    /// Warns about cycles of queues in which some moves are escalations and others happen because a queue is closed.
+    /// This is not an error, because the cycle ends when that queue opens.
     fn mixed_circles(&mut self) {
         let queues = self.policy.queues.iter();
         let edges = queues
@@ -127,8 +129,8 @@ impl Linter<'_> {
     }
 }
 
-/// Finds one cycle for each back edge of a depth-first search. Cycles are deduplicated and start at their lowest queue
-/// ID.
+/// Finds cycles in the graph of moves between queues, using depth-first search. Each cycle is returned once, starting
+/// at its lowest queue ID.
 fn circles(edges: &BTreeMap<QueueId, Vec<(QueueId, MoveReason)>>) -> Vec<Vec<(QueueId, MoveReason)>> {
     let mut found: BTreeMap<Vec<QueueId>, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
     let mut done: BTreeSet<QueueId> = BTreeSet::new();

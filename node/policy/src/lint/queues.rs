@@ -52,7 +52,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Warns about steps that are due only after an escalation has closed or moved the conversation.
+    /// Warns about a queue's timed steps that can never run, because an earlier escalation closes the conversation or
+    /// moves it to another queue.
     fn steps(&mut self, id: QueueId, s: &QueueSettings) {
         let mut gone: Option<(u64, &str)> = None;
         for one in &s.escalations {
@@ -191,7 +192,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Checks that each queue's weight, rank, ratio and cost suit the tenant's cross-queue policy.
+    /// Checks each queue's `weight`, `rank`, `ratio` and `cost` against the tenant's policy for choosing between
+    /// queues. Warns about values that the policy ignores, and rejects ratios that are all zero.
     fn terms(&mut self) {
         let policy = self.policy;
         let cross_queue = policy.routing.cross_queue;

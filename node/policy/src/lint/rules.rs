@@ -1,4 +1,5 @@
-//! Lints for routing rules, their weighted parts and the fallback.
+//! Lints for routing rules, including rules that split traffic by weight, and for the fallback that applies when no
+//! rule matches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,7 +72,7 @@ impl Linter<'_> {
         }
     }
 
-    /// Checks the queues, skills and preferred agent that a rule or the fallback assigns.
+    /// Validates the queues, skills and preferred agent that a routing rule or the fallback assigns to conversations.
     fn classification(&mut self, thing: FindingSubject, given: &Classification) {
         let policy = self.policy;
         for (key, asked) in [("required", &given.required), ("preferred", &given.preferred)] {
@@ -128,7 +129,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Checks that some agent can serve a classification, either in its queues or after escalation.
+    /// Reports a routing rule that requires skills that no agent in its target queue has. This is a warning if an
+    /// escalation ends the wait, and an error otherwise.
     fn satisfiable(&mut self, thing: &FindingSubject, given: &Classification, known: &[QueueId]) {
         let able: Vec<bool> = known.iter().map(|id| self.serves(*id, &given.required)).collect();
         for (id, able) in known.iter().zip(&able) {
@@ -191,7 +193,8 @@ impl Linter<'_> {
         false
     }
 
-    /// Warns about queues that nothing routes to and skills that nothing requests.
+    /// Warns about unused queues and skills: queues that never receive conversations, and skills that no rule or
+    /// escalation asks for.
     fn unreached(&mut self) {
         let policy = self.policy;
         let parts = policy

@@ -34,7 +34,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Warns about each queue whose agents all serve a better-ranked queue under `strict_rank`.
+    /// Warns about queues that could starve under the `strict_rank` policy, because each of their agents serves a
+    /// better-ranked queue first.
     fn ranks(&mut self) {
         let policy = self.policy;
         let rank = |id: &QueueId| policy.queues.get(id).map(|queue| queue.cross_queue.rank);
@@ -47,8 +48,8 @@ impl Linter<'_> {
         }
     }
 
-    /// Warns about each queue whose agents all serve another queue with higher-priority conversations under
-    /// `priority_then_age`.
+    /// Warns about queues that could starve under the `priority_then_age` policy, because each of their agents also
+    /// serves a queue with higher-priority conversations.
     fn priorities_across(&mut self, spans: &BTreeMap<QueueId, PriorityRange>) {
         let policy = self.policy;
         for (id, settings) in &policy.queues {
@@ -70,14 +71,16 @@ impl Linter<'_> {
         }
     }
 
-    /// Returns whether the queue has agents and each of them also serves another queue for which `goes_first` is true.
+    /// Returns whether every agent in the queue `id` also serves a queue that takes precedence, as decided by
+    /// `goes_first`. Returns `false` if the queue has no agents.
     fn has_lowest_priority(&self, id: QueueId, goes_first: impl Fn(&QueueId) -> bool) -> bool {
         let members = self.members(id);
         let has_another = |agent: &AgentSettings| agent.queues.keys().any(|other| *other != id && goes_first(other));
         !members.is_empty() && members.iter().all(|(agent, _)| has_another(agent))
     }
 
-    /// Returns the range of priorities with which conversations enter each queue, from rules or from other queues.
+    /// Returns, for each queue, the lowest and highest priority that an arriving conversation can have. Covers arrivals
+    /// from both routing rules and other queues.
     fn priorities(&self) -> BTreeMap<QueueId, PriorityRange> {
         let policy = self.policy;
         let parts = policy.rules.iter().flat_map(|rule| &rule.parts);
@@ -107,8 +110,8 @@ impl Linter<'_> {
     }
 }
 
-/// Returns whether a time-based escalation raises the priority of waiting conversations to at least `high`, or moves
-/// them to another queue.
+/// Returns whether the queue protects long-waiting conversations from starvation. It does if a timed escalation raises
+/// their priority to at least `high` or moves them to another queue.
 fn has_relief(id: QueueId, settings: &QueueSettings, high: u8) -> bool {
     let waited = |step: &&Escalation| matches!(step.when, EscalateWhen::WaitedMs(_));
     settings

@@ -62,8 +62,8 @@ fn describe_requirement(one: &Requirement) -> String {
 }
 
 impl Linter<'_> {
-    /// Returns whether an agent can serve the conversation, in its queue or after escalation, or an escalation closes
-    /// it.
+    /// Returns whether a waiting conversation can eventually leave the queue. It can if an agent qualifies for it, now
+    /// or after escalation, or if an escalation closes it.
     fn finds(&self, view: &ConversationView) -> bool {
         let Some((id, settings)) = view.queue.and_then(|id| Some((id, self.policy.queues.get(&id)?))) else {
             return false;

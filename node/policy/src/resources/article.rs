@@ -5,8 +5,8 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// The maximum combined size in bytes of an article's title and text in one language, so that the article fits in one
-/// message.
+/// The maximum combined size in bytes of an article's title and text in one language. The limit ensures that the
+/// article can be sent as one chat message.
 const TEXT_MAX_BYTES: usize = 24_000;
 
 /// A knowledge base article, searchable by the chat widget, agents and bots. Its texts are keyed by language code:

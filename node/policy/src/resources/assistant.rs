@@ -10,8 +10,8 @@ use super::{LlmProvider, RedactionRule, Resource, Tag, id_of};
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
 
-/// Settings for AI features: conversation classification, suggested replies, summaries and translation. If a tenant has
-/// several assistants, only the first by name is used.
+/// Settings for AI features: conversation classification, suggested replies, summaries and translation. If a tenant
+/// defines several assistants, only the one whose name sorts first is used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Assistant {
@@ -23,33 +23,35 @@ pub struct Assistant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub llm_provider: Option<String>,
-    /// The language codes from which the LLM chooses when the built-in detector cannot identify the language.
+    /// The candidate languages for the LLM, as language codes. The LLM picks one when the built-in detector cannot
+    /// identify a message's language.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32, example = json!(["en", "fr", "pt"]))]
     pub languages: Vec<String>,
-    /// Intent labels and their descriptions. The LLM stores the best label, or `other`, in a new conversation's
-    /// `intent` attribute.
+    /// The customer intents that the LLM can recognize, as a map from label to description. The best-matching label, or
+    /// `other`, is stored in each new conversation's `intent` attribute.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(example = json!({"billing": "payments, invoices, refunds"}))]
     pub intents: BTreeMap<String, String>,
-    /// The minimum priority given to a conversation whose customer writes angrily while waiting or while talking to a
-    /// bot.
+    /// Raises a conversation to at least this priority if the customer writes angrily while waiting in a queue or
+    /// talking to a bot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 9)]
     pub negative_sentiment_priority: Option<u8>,
-    /// The maximum time that a new conversation waits for the LLM to classify it, in milliseconds. It is then routed
-    /// without labels.
+    /// The maximum time to wait for the LLM to classify a new conversation, in milliseconds. After this timeout, the
+    /// conversation is routed without the LLM's labels.
     #[serde(default = "classification_timeout_ms")]
     #[schema(minimum = 100, maximum = 60_000)]
     pub classification_timeout_ms: u64,
-    /// Whether the LLM writes suggested replies. Otherwise the text of the best-matching article is suggested.
+    /// Whether the LLM drafts suggested replies for agents. If false, the best-matching knowledge base article is
+    /// suggested instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suggestions: bool,
     /// Whether the LLM summarizes a conversation when it is handed off and when it ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub summaries: bool,
-    /// The names of tags that the LLM may apply, based on their descriptions, when a conversation is handed off and
-    /// when it ends.
+    /// The names of the tags that the LLM may add to a conversation at handoff and at the end. The LLM chooses tags by
+    /// their descriptions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16, example = json!(["churn risk"]))]
     pub tags: Vec<String>,
@@ -59,7 +61,8 @@ pub struct Assistant {
     /// The tenant's daily limit of LLM requests across all nodes. Resets at midnight UTC.
     #[serde(default = "requests_per_day")]
     pub requests_per_day: u32,
-    /// Rules that redact text before it is sent to the model, in addition to card numbers and the tenant's redaction rules.
+    /// Additional redaction rules for text that is sent to the LLM. Card numbers and matches of the tenant's redaction
+    /// rules are always redacted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub redact: Vec<RedactionRule>,

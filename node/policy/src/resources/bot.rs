@@ -5,8 +5,8 @@ use utoipa::ToSchema;
 
 use super::{Flow, Resource, Secret, id_of};
 
-/// A chatbot that follows a flow or calls your webhook. It acts as the agent with the same name and uses that agent's
-/// queues and capacity. The agent must have the attribute `bot = true`.
+/// A chatbot that follows a scripted flow or calls your webhook. Each bot needs an agent with the same name and the
+/// attribute `bot = true`. That agent determines the bot's queues and capacity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bot {
@@ -24,11 +24,12 @@ pub struct Bot {
     pub secret: Option<String>,
     /// The queue to which the bot hands off conversations, including when the bot fails.
     pub handoff_queue: QueueId,
-    /// The maximum time for the bot to respond, in milliseconds. The conversation is then handed off to human agents.
+    /// The maximum time to wait for the bot's response, in milliseconds. After this timeout, the conversation is handed
+    /// off to human agents.
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 300_000)]
     pub timeout_ms: u64,
-    /// The time without a customer reply after which the bot closes the conversation, in milliseconds.
+    /// How long the bot waits for a customer's reply before it closes the conversation, in milliseconds.
     #[serde(default = "close_after_ms")]
     #[schema(minimum = 1000, maximum = 2_000_000_000)]
     pub close_after_ms: u64,

@@ -19,7 +19,7 @@ pub struct Campaign {
     /// The name of the `channel` resource that sends the messages.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
-    /// The message template. `{{ name }}` inserts the value that is supplied under that name with each recipient.
+    /// The message template. A placeholder such as `{{ name }}` is replaced with the recipient's value of that name.
     #[schema(
         min_length = 1,
         max_length = 4096,
@@ -35,11 +35,11 @@ pub struct Campaign {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "wants_offers")]
     pub consent_field: Option<String>,
-    /// Start of the daily sending hours, in the customer's time zone.
+    /// The earliest time of day to send messages, as `HH:MM` in the customer's time zone.
     #[serde(default = "nine")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "09:00")]
     pub start_time: String,
-    /// End of the daily sending hours.
+    /// The time of day to stop sending messages, as `HH:MM` in the customer's time zone.
     #[serde(default = "eight_in_the_evening")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "20:00")]
     pub end_time: String,
@@ -57,8 +57,8 @@ pub struct Campaign {
     #[serde(default = "sixty")]
     #[schema(minimum = 1, maximum = 60000)]
     pub per_minute_max: u32,
-    /// The number of hours during which a reply continues the campaign's conversation and goes to `queue`. A later
-    /// reply starts a new conversation, which follows the routing rules.
+    /// How long a customer has to reply to a campaign message, in hours. A reply within this window continues the
+    /// campaign's conversation in `queue`. A later reply starts a new conversation, which follows the routing rules.
     #[serde(default = "day")]
     #[schema(minimum = 1, maximum = 168)]
     pub reply_window_hours: u16,

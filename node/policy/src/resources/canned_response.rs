@@ -10,7 +10,8 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// The placeholders that the agent workspace fills in. It has no template engine, so this must match `answers` in `desk.js`.
+/// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
+/// them without a template engine, so keep this in sync with `answers` in `desk.js`.
 static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
 
@@ -18,7 +19,8 @@ static PLACEHOLDER: LazyLock<Regex> =
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CannedResponse {
-    /// The text. `{{ customer }}` and `{{ agent }}` insert their names. Other template syntax is not supported here.
+    /// The text of the reply. `{{ customer }}` and `{{ agent }}` are replaced with the customer's and the agent's name.
+    /// No other template syntax is supported.
     #[schema(
         min_length = 1,
         max_length = 8000,

@@ -26,7 +26,8 @@ pub struct ChannelAccount {
     /// Settings for browser push notifications to customers who have left the chat page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub push: Option<PushService>,
-    /// Any other channel implementation that is compiled into the server.
+    /// Settings for a custom channel driver that is compiled into the server. Use this instead of `http`, `email` or
+    /// `push`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<ChannelDriver>,
     /// Whether outbound messages are paused. Inbound messages are still accepted.
@@ -45,7 +46,7 @@ pub struct ChannelDriver {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schema(value_type = Object)]
     pub options: Map<String, Value>,
-    /// The names of `secret` resources, by the keys that the driver uses for them.
+    /// The driver's credentials. Maps each key that the driver expects to the name of a `secret` resource.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
 }
@@ -55,18 +56,19 @@ pub struct ChannelDriver {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpService {
-    /// The names of `secret` resources, by alias. Expressions read the alias `token` as `secrets.token`.
+    /// A map from aliases to the names of `secret` resources. For example, expressions read the secret with the alias
+    /// `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
     /// The method for verifying that a webhook request comes from the provider.
     pub signature: Signature,
-    /// An expression over `query`, `body`, `headers` and `secrets` that returns the response to the provider's URL
-    /// verification request. It must return `null` or an empty string for all other requests.
+    /// An expression that returns the response to the provider's URL verification request. It can use `query`, `body`,
+    /// `headers` and `secrets`, and must return `null` or an empty string for all other requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub verification: Option<String>,
-    /// Set this if addresses are phone numbers, to normalize them to E.164. It is the country of numbers that have no country calling code:
-    /// an ISO 3166 code (`JP`) or a calling code (`81`).
+    /// The default country for phone numbers without a country calling code, as an ISO 3166 code (`JP`) or a calling
+    /// code (`81`). Set this if customer addresses are phone numbers, which are then normalized to E.164.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 3)]
     pub country: Option<String>,
@@ -100,7 +102,8 @@ pub struct Signature {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 16)]
     pub prefix: String,
-    /// An expression over `headers` for text that is prepended to the body before signing, such as a timestamp.
+    /// An expression for text that the provider prepends to the body before signing it, such as a timestamp. It can use
+    /// `headers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub signed_prefix: Option<String>,
@@ -138,9 +141,12 @@ pub enum SignatureFormat {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InboundMapping {
-    /// Expressions that return nested lists, each evaluated for every `item` of the previous list:
-    /// `["body.entry", "item.changes", "item.value.messages"]`. Each innermost item becomes `event`, and `outer` lists
-    /// its enclosing items, outermost first. If empty, the whole request is one event.
+    /// Expressions that locate the events in a webhook request, one for each level of nested lists:
+    /// `["body.entry", "item.changes", "item.value.messages"]`. In each expression, `item` is an element of the
+    /// previous list.
+    ///
+    /// Each innermost element becomes `event`, and `outer` lists its enclosing elements, outermost first. If this
+    /// setting is empty, the whole request is one event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 4)]
     pub events: Vec<String>,
@@ -161,18 +167,19 @@ pub struct InboundMapping {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub name: Option<String>,
-    /// An expression for attachments: a URL, `{'url': …, 'name': …}`, or a list of these. It can also use `secrets`.
-    /// Files are downloaded with the headers of `send`.
+    /// An expression that returns the message's attachments: a URL, `{'url': …, 'name': …}`, or a list of these. It can
+    /// also use `secrets`. Download requests use the headers configured in `send`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub file: Option<String>,
-    /// An expression over `answer` and `secrets` for the download URL, for providers whose `file` URL returns metadata.
-    /// `answer` is that metadata.
+    /// An expression that extracts an attachment's download URL. Set this if the `file` URL returns metadata instead of
+    /// the file itself. The expression can use `answer` (the metadata) and `secrets`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub file_download_url: Option<String>,
-    /// The hosts from which attachments may be downloaded, because customers may control the URL. `.example.org` allows
-    /// all subdomains. Downloads use HTTPS unless the host is listed as `http://HOST:PORT`.
+    /// The hosts that attachments may be downloaded from. This allowlist is needed because customers may control
+    /// attachment URLs. `.example.org` allows all subdomains. Downloads use HTTPS unless the host is listed as
+    /// `http://HOST:PORT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub allowed_file_hosts: Vec<String>,
@@ -182,7 +189,8 @@ pub struct InboundMapping {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReceiptMapping {
-    /// Expressions that return nested lists of events, in the same way as `receive.events`.
+    /// Expressions that locate the delivery receipts in a webhook request, one for each level of nested lists. The
+    /// format is the same as for `receive.events`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 4)]
     pub events: Vec<String>,
@@ -211,7 +219,8 @@ pub struct ReceiptMapping {
 ///
 /// - `to`, `text`, `choices` (quick replies) and `secrets`.
 /// - `key`: an idempotency key, which is the same for every retry.
-/// - `part`: the `number` of this part and the total count, `of`. For SMS, also `header` and `seven_bits`.
+/// - `part`: long messages are sent in parts, and this is part `number` of `of`. For SMS, it also has `header` and
+///   `seven_bits`.
 /// - `file`: the attachment's `name`, `media_type` and `url`, valid for a week. Empty without an attachment.
 /// - `place`: a location's `latitude` and `longitude`.
 /// - `sticker`: the provider's sticker ID, split at spaces.
@@ -232,8 +241,8 @@ pub struct OutboundMapping {
     /// The encoding of the body: JSON, form data or query parameters.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// An expression over the response, `answer`, that returns whether the provider accepted the message. If omitted,
-    /// any 2xx status counts as success.
+    /// An expression that returns whether the provider accepted the message. The provider's response is available as
+    /// `answer`. If omitted, any 2xx status counts as success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub success_when: Option<String>,
@@ -242,15 +251,15 @@ pub struct OutboundMapping {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub id: Option<String>,
-    /// Whether the provider drops duplicate requests with the same `key`. If false, a message with an unknown outcome,
-    /// for example after a node failure, is not resent and the agent is notified.
+    /// Whether the provider ignores repeated requests with the same idempotency key (`key`). If false, a message that
+    /// may already have been sent, for example before a node failure, is not retried. The agent is notified instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idempotent: bool,
     /// Whether the channel carries SMS. If true, kaiwa splits long messages into SMS segments.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sms: bool,
-    /// The maximum number of quick replies and the maximum characters in each. Choices that exceed either limit are
-    /// sent as text.
+    /// The provider's limits on quick replies, as `[maximum count, maximum characters in each]`. Quick replies that
+    /// exceed either limit are sent as plain text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices_max: Option<(u8, u8)>,
     /// The maximum number of characters per message. Longer messages are sent in several parts.
@@ -303,16 +312,17 @@ pub struct EmailService {
     /// The name of the `secret` resource that contains the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// Whether chats continue by email from this account when the customer has left the page and has an `email`
-    /// attribute.
+    /// Whether this account continues chats by email after the customer leaves the page. The customer must have an
+    /// `email` attribute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub email_continuity: bool,
-    /// DKIM settings (RFC 6376) for outgoing email. Omit them if the mail server signs it.
+    /// DKIM settings (RFC 6376) for signing outgoing email. Omit them if your mail server already signs messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dkim: Option<Dkim>,
 }
 
-/// Notifications in browsers (Web Push). Widgets whose `push_channel` names this account offer them.
+/// Settings for browser push notifications (Web Push). To offer them in a chat widget, set the widget's `push_channel`
+/// to this account's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushService {
@@ -371,7 +381,8 @@ pub struct Dkim {
 
 /// The variables available to the CEL expressions of an HTTP channel.
 pub mod variables {
-    /// The variables of expressions over a whole webhook request: `verification` and `signed_prefix`.
+    /// The variables available to `verification` and `signed_prefix`, the CEL expressions that examine a whole webhook
+    /// request.
     pub const CALL: [&str; 4] = ["body", "query", "headers", "secrets"];
     /// The variables of the `events` expressions, which split a webhook request into events.
     pub const ITEM: [&str; 3] = ["body", "item", "outer"];
@@ -458,8 +469,8 @@ impl ChannelAccount {
         http.chain(mail).chain(push).chain(driver).map(String::as_str)
     }
 
-    /// Returns the name of the account's driver and its options. The tables `http`, `email` and `push` are the options of the
-    /// drivers with these names.
+    /// Returns the name and options of the account's channel driver. An account with an `http`, `email` or `push` table
+    /// uses the built-in driver of that name, with the table as its options.
     pub fn driver_options(&self) -> (&str, Value) {
         match (&self.driver, &self.email, &self.push) {
             (Some(driver), ..) => (driver.name.as_str(), Value::Object(driver.options.clone())),

@@ -23,7 +23,8 @@ pub struct Flow {
     /// The steps, starting with the first. After the last step, the conversation is handed off to human agents.
     #[schema(min_items = 1, max_items = 200)]
     pub steps: Vec<FlowStep>,
-    /// The names of `secret` resources, by alias. `http_request` expressions read the alias `token` as `secrets.token`.
+    /// A map from aliases to the names of `secret` resources. For example, `http_request` expressions read the secret
+    /// with the alias `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
 }
@@ -40,7 +41,8 @@ pub struct FlowStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048, example = "!open")]
     pub when: Option<String>,
-    /// The attributes to set for staff, as a map from attribute name to CEL expression.
+    /// The conversation attributes to set, as a map from attribute name to CEL expression. They are visible only to
+    /// staff.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
     /// The message or question to send, by language code.
@@ -84,8 +86,8 @@ pub struct FlowAsk {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = "[0-9]{5}")]
     pub pattern: Option<String>,
-    /// Whether to skip the question if the attribute already has a valid value, or if the first message contains the
-    /// email address or a match of `pattern`.
+    /// Whether to skip the question if the answer is already known. It is known if the `save_to` attribute has a valid
+    /// value, or if the customer's first message contains the requested email address or matches `pattern`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_if_known: bool,
     /// The message to send after an invalid answer, by language code. Defaults to repeating the question.
@@ -166,8 +168,8 @@ pub struct FlowHttpRequest {
     /// The encoding of the request body.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// The attributes to set for staff, as a map from attribute name to expression. The expressions can use the
-    /// response, `answer`, but not `secrets`.
+    /// The conversation attributes to set from the response, as a map from attribute name to expression. They are
+    /// visible only to staff. The expressions can use `answer` (the response) but not `secrets`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
     /// The name of the step to run if the request fails. If omitted, the conversation is handed off to human agents.
@@ -209,8 +211,8 @@ impl Flow {
         self.steps.iter().position(|step| step.name.as_deref() == Some(name))
     }
 
-    /// Checks that a bot may set the attribute `name`. Dots are not allowed, because a dotted prefix marks an
-    /// attribute's origin.
+    /// Checks that a bot may set the attribute `name`. Dots are not allowed, because prefixes such as `staff.` are
+    /// reserved for recording who set an attribute.
     ///
     /// # Errors
     /// Returns a message unless the name is 1 to 48 bytes of letters, digits and underscores.
@@ -306,8 +308,8 @@ impl Resource for Flow {
     }
 }
 
-/// Returns the only distinct match of `pattern` in `text`, or `None` if there are none or several. Matches inside a
-/// longer word or email address are ignored.
+/// Returns the match of `pattern` in `text`, or `None` if there is no match or there are several different ones.
+/// Matches inside a longer word or email address are ignored.
 fn only(pattern: &str, text: &str) -> Option<String> {
     let in_word = |c: char| c == '@' || (c.is_alphanumeric() && !is_unspaced(c));
     let cuts = |at| text[..at].ends_with(in_word) && text[at..].starts_with(in_word);

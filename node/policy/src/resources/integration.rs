@@ -7,15 +7,16 @@ use utoipa::ToSchema;
 use super::{RequestEncoding, Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
-/// An integration with an external system, such as a shop or a CRM. Its records about the customer appear beside the conversation, and agents can
-/// write notes to it. Expressions are CEL.
+/// An integration with an external system, such as a shop or a CRM. Agents see that system's records about the customer
+/// beside the conversation, and can write notes back to it. Requests are configured with CEL expressions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Integration {
-    /// The names of `secret` resources, by alias. Expressions read the alias `token` as `secrets.token`.
+    /// A map from aliases to the names of `secret` resources. For example, expressions read the secret with the alias
+    /// `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
-    /// The request that is sent when an agent opens a conversation.
+    /// The request that fetches the customer's records when an agent opens a conversation.
     pub lookup: IntegrationLookup,
     /// The request that writes an agent's note to the external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,9 +82,10 @@ pub struct IntegrationNotes {
 pub mod over {
     /// The variables of expressions that build the lookup request.
     pub const LOOKUP_VARIABLES: [&str; 2] = ["customer", "secrets"];
-    /// The variables of expressions that read a response: `cards` and `success_when`.
+    /// The variables available to `cards` and `success_when`, the CEL expressions that read the external system's
+    /// response.
     pub const SHOWN: [&str; 3] = ["customer", "secrets", "answer"];
-    /// The variables of expressions that build the request for a note.
+    /// The variables available to the CEL expressions that send an agent's note to the external system.
     pub const NOTE: [&str; 6] = ["customer", "secrets", "answer", "text", "agent", "conversation"];
 }
 

@@ -4,7 +4,8 @@ use utoipa::ToSchema;
 
 use super::{Resource, Secret, id_of};
 
-/// A large language model (LLM) served by an OpenAI-compatible API. It is called only by features that refer to it.
+/// A large language model (LLM) served by an OpenAI-compatible API. No requests are sent until a feature, such as the
+/// assistant, is configured to use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LlmProvider {

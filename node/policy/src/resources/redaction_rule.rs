@@ -4,8 +4,8 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// The maximum size in bytes of a compiled pattern, which also bounds matching time. The worst pattern within this
-/// limit takes 1.7 s on a crafted message of maximum length. Typical patterns take microseconds.
+/// The maximum size in bytes of a compiled redaction pattern. The limit also bounds matching time: the worst case is
+/// 1.7 s on a crafted message, while typical patterns take microseconds.
 const PATTERN_MAX_BYTES: usize = 256 << 10;
 /// The possible lengths of a payment card number.
 const CARD_DIGITS: std::ops::RangeInclusive<usize> = 13..=19;
@@ -135,7 +135,7 @@ struct Digit {
     after: After,
 }
 
-/// The kind of text that precedes a digit.
+/// The kind of text that precedes a digit, used to recognize digit groups in card numbers.
 #[derive(Clone, Copy, PartialEq)]
 enum After {
     /// Another digit.
@@ -176,7 +176,8 @@ fn digits(text: &str) -> Vec<Digit> {
     digits
 }
 
-/// Returns the length of the longest valid card number that starts at the first digit and ends at a group boundary.
+/// Returns the number of digits in the longest valid card number at the start of `digits`, if there is one. A card
+/// number cannot end in the middle of a group of digits.
 fn card(digits: &[Digit]) -> Option<usize> {
     let joined = 1 + digits
         .iter()

@@ -8,8 +8,8 @@ use super::Resource;
 
 /// A data retention period for conversation content, measured from the start of the conversation.
 ///
-/// A conversation uses the first rule, by name, that matches when it starts. A rule without queues or channels applies
-/// to all other conversations, including those that started before the rule was created.
+/// When a conversation starts, the rules are checked in name order and the first match applies. A rule without queues
+/// or channels is the default for all other conversations, including those that started before it was created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetentionRule {
@@ -17,7 +17,7 @@ pub struct RetentionRule {
     /// close.
     #[schema(minimum = 1, maximum = 36500, example = 90)]
     pub retention_days: u32,
-    /// The queues in which a conversation must start for this rule to apply. Empty means all queues.
+    /// Limits the rule to conversations that start in these queues. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,
@@ -28,8 +28,9 @@ pub struct RetentionRule {
 }
 
 impl RetentionRule {
-    /// Returns the number that identifies this retention rule within the IDs of the conversations that it applies to.
-    /// The number is derived from `name`, except that a rule without queues or channels uses the default number.
+    /// Returns this rule's number, which is embedded in conversation IDs to record their retention rule.
+    ///
+    /// The number is derived from `name`. A rule without queues or channels uses the default number instead.
     pub fn number(&self, name: &str) -> RuleNumber {
         match self.queues.is_empty() && self.channels.is_empty() {
             true => RuleNumber::default(),

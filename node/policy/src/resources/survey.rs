@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::{Campaign, Resource, id_of};
 
-/// A feedback survey for customers whose conversation was answered. It appears in the chat when the conversation ends,
+/// A customer feedback survey for conversations that were answered. It appears in the chat when the conversation ends,
 /// or is sent later as a link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -15,7 +15,7 @@ pub struct Survey {
     /// The questions, in display order. Customers can skip any of them.
     #[schema(min_items = 1, max_items = 16)]
     pub questions: Vec<SurveyQuestion>,
-    /// The queues whose conversations are followed by this survey. Empty means all queues.
+    /// Limits the survey to conversations that end in these queues. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,
@@ -64,11 +64,11 @@ pub struct SurveyDelay {
     // The event feed that triggers surveys is retained for seven days.
     #[schema(minimum = 0, maximum = 432_000_000)]
     pub after_ms: u64,
-    /// The name of the campaign that sends the link. Its text can use `{{ link }}` and `{{ name }}`. Its consent field,
-    /// sending hours and rate limits apply.
+    /// The name of the outbound campaign that sends the survey link. The campaign's text can use `{{ link }}` and
+    /// `{{ name }}`, and its consent field, sending hours and rate limits apply.
     #[schema(min_length = 1, max_length = 64, example = "satisfaction survey")]
     pub campaign: String,
-    /// The public base URL for survey links. Defaults to the first node's `api_advertise`.
+    /// The public base URL for survey links. Defaults to the `api_advertise` setting of the cluster's first node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200, pattern = "^https?://[^/ ]+$", example = "https://chat.example")]
     pub base_url: Option<String>,

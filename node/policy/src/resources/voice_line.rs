@@ -9,13 +9,14 @@ use super::{LlmProvider, Resource, Secret, id_of};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VoiceLine {
-    /// The name of the shared secret with which the bridge and the nodes authenticate each other.
+    /// The name of the `secret` resource that the voice bridge and the server nodes use to authenticate each other.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
-    /// The country of numbers that have no country calling code: an ISO 3166 code (`JP`) or a calling code (`81`).
+    /// The default country for phone numbers without a country calling code, as an ISO 3166 code (`JP`) or a calling
+    /// code (`81`).
     #[schema(min_length = 1, max_length = 3, example = "JP")]
     pub country: String,
-    /// The URL at which nodes reach the bridge, for agents who take calls in the browser.
+    /// The voice bridge's URL. Server nodes use it to connect agents who take calls in the browser.
     #[schema(min_length = 1, max_length = 2000, example = "http://10.0.0.9:7600")]
     pub bridge_url: String,
     /// The phone number prefixes that are allowed for callbacks. Empty disables callbacks. Caller IDs can be spoofed,

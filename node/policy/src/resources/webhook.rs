@@ -20,8 +20,7 @@ pub struct Webhook {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64, example = json!(["conversation.message", "conversation.closed"]))]
     pub types: Vec<String>,
-    /// Whether delivery is paused. Events that occur meanwhile are sent on resumption if they are at most seven days
-    /// old.
+    /// Whether delivery is paused. When delivery resumes, missed events from the last seven days are sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }

@@ -13,7 +13,8 @@ pub struct WebRtc {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 8, example = json!(["turn:turn.shop.example:3478"]))]
     pub servers: Vec<String>,
-    /// The name of the secret that matches the TURN servers' `static-auth-secret`.
+    /// The name of the `secret` resource that holds the TURN servers' shared secret (their `static-auth-secret`
+    /// setting).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub secret: Option<String>,

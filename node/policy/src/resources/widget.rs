@@ -14,7 +14,7 @@ pub struct Widget {
     /// The website origins that may embed the widget. `*` allows any origin.
     #[schema(min_items = 1, max_items = 64, example = json!(["https://shop.example"]))]
     pub origins: Vec<String>,
-    /// The condition under which the chat button is shown.
+    /// When to show the chat button: always, during business hours, or only while an agent is also available.
     #[serde(default)]
     pub visibility: WidgetVisibility,
     /// The heading of the chat window, by language code.
@@ -52,12 +52,12 @@ pub struct Widget {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WidgetVisibility {
-    /// Always. Outside business hours, customers can leave a message.
+    /// The chat button is always shown. Outside business hours, customers can leave a message.
     #[default]
     Always,
-    /// Only during business hours.
+    /// The chat button is shown only during business hours.
     Open,
-    /// Only during business hours and while an agent is available.
+    /// The chat button is shown only during business hours and while an agent is available.
     Staffed,
 }
 
@@ -120,14 +120,15 @@ pub struct ProactiveMessage {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 500, example = "/cart*")]
     pub page: String,
-    /// The number of seconds that the visitor must have spent on the page.
+    /// How long the visitor must be on the page before the message is shown, in seconds.
     #[serde(default)]
     #[schema(maximum = 86_400)]
     pub after_s: u32,
-    /// The minimum number of visits, including the current one. A visit ends after 30 minutes without a page view.
+    /// The minimum number of site visits, including the current one, before the message is shown. A visit ends after 30
+    /// minutes without a page view.
     #[serde(default)]
     pub visits: u32,
-    /// The minimum cart value, in the unit that your site reports.
+    /// The minimum shopping cart value for showing the message, in the unit that your site reports.
     #[serde(default)]
     pub cart: u32,
 }

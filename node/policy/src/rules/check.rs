@@ -95,13 +95,14 @@ pub enum RuleError {
     /// The rule's condition does not return a boolean. Holds the name of the actual type.
     #[error("the expression returns {0}; a rule's condition must return a boolean")]
     NotBoolean(String),
-    /// The expression failed in a trial evaluation. Holds the reason.
+    /// The expression failed when it was evaluated with sample input during validation. Holds the reason.
     #[error("the expression cannot be evaluated: {0}")]
     Failing(String),
     /// The rule cannot route anything, because none of its weighted outcomes (`parts`) has a weight above zero.
     #[error("a rule needs at least one part with a weight above zero")]
     NoParts,
-    /// One of the rule's weighted outcomes (`parts`) names no queue. Holds its zero-based index, or 0 for the fallback.
+    /// A routing outcome names no queue. Holds the outcome's zero-based index in the rule's `parts`, or 0 for the
+    /// fallback.
     #[error("part {0} must specify at least one queue")]
     NoQueue(usize),
     /// An earlier rule has the same name.
@@ -133,11 +134,11 @@ pub fn check_all(rules: &[Rule], fallback: Option<&Classification>) -> Vec<(Opti
     found
 }
 
-/// Validates a routing rule's condition and parts.
+/// Validates a routing rule's condition and its weighted outcomes (`parts`).
 ///
 /// # Errors
-/// Returns an error if the condition is not a valid boolean expression within the complexity limits, if no part has a
-/// weight above zero, or if a part has no queue.
+/// Returns an error if the condition is not a valid boolean expression within the complexity limits. Also fails if an
+/// outcome has no queue, or if all weights are zero.
 pub fn check(rule: &Rule) -> Result<(), RuleError> {
     check_expression(&rule.when)?;
     if rule.parts.iter().all(|(weight, _)| *weight == 0) {

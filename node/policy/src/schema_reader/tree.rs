@@ -53,7 +53,8 @@ impl Item {
         self.path.rsplit(['/', '.']).next().unwrap_or_default()
     }
 
-    /// Returns the descendant at the path `keys`, or its nearest existing ancestor.
+    /// Returns the nested item at the path `keys`. If the path does not exist, returns the deepest item along it that
+    /// does.
     pub(crate) fn at<'k>(&self, keys: impl IntoIterator<Item = &'k str>) -> &Self {
         let mut at = self;
         for key in keys {

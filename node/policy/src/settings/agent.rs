@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use protocol::attribute::{AttributeOrNull, Attributes, attributes_in, attributes_out, without_nulls};
 
-/// The default time for which a disconnected agent's conversations stay assigned.
+/// How long an agent's conversations stay assigned after the agent disconnects, by default.
 const DISCONNECT_GRACE_DEFAULT_MS: u64 = 30_000;
 
 /// An agent's settings. Only `name` is required.
@@ -37,13 +37,13 @@ pub struct AgentBody {
     /// How long the agent's conversations stay assigned after the agent's last connection closes, in milliseconds.
     #[schema(value_type = Duration)]
     pub disconnect_grace_ms: u64,
-    /// The agent's per-queue settings (backup tier, position and weight), for queues where they differ from the
-    /// defaults. The agent serves these queues even if they are not in `queues`.
+    /// Overrides the agent's backup tier, position and weight for individual queues. The agent serves every queue
+    /// listed here, even if it is not in `queues`.
     pub memberships: BTreeMap<QueueId, Membership>,
     /// A limit on how quickly new conversations are assigned to the agent.
     pub rate: Option<AssignmentRate>,
-    /// The time after sign-in over which the agent's capacity ramps up from one conversation to its full value, in
-    /// milliseconds. A value of 0 disables the ramp.
+    /// The length of the warm-up period after sign-in, in milliseconds. During this period, the agent's capacity rises
+    /// from one conversation to its full value. 0 disables warm-up.
     #[schema(value_type = Duration)]
     pub warm_up_ms: u64,
     /// The agent's attributes, on which routing rules can set conditions. Use them for properties that agents share,
@@ -53,7 +53,8 @@ pub struct AgentBody {
     pub attributes: Attributes,
 }
 
-/// Reads a [`Capacity`]. Omitting `channels` selects every channel, while an empty map selects none.
+/// Deserializes an agent's [`Capacity`]. If `channels` is omitted, the agent accepts every channel. If it is an empty
+/// map, the agent accepts none.
 fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity, D::Error> {
     #[derive(Default, Deserialize)]
     #[serde(default)]

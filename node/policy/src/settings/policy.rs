@@ -16,13 +16,13 @@ use super::{ClassificationBody, RuleBody};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RoutingBody {
-    /// The policy that chooses a queue when an agent is available for several.
+    /// The policy that decides which queue an available agent serves next, if the agent belongs to several.
     pub cross_queue: CrossQueue,
     /// The maximum number of conversations and agents that are matched together in one batch. 0 or 1 matches them one
     /// at a time.
     #[schema(maximum = 64)]
     pub batch_max: u8,
-    /// The IANA time zone that determines when the tenant's days begin. An empty string selects UTC.
+    /// The IANA time zone that determines when a new day starts for the tenant. An empty string means UTC.
     #[schema(example = "Asia/Tokyo")]
     pub time_zone: String,
     /// The window for first contact resolution (FCR), in milliseconds. A conversation counts as resolved if the
@@ -152,7 +152,8 @@ impl From<&RoutingSettings> for RoutingBody {
 }
 
 impl From<RoutingBody> for RoutingSettings {
-    /// Converts the settings without computing day start times. See [`crate::calendars::prepare`].
+    /// Converts the API representation to the stored routing settings. The start times of the tenant's local days are
+    /// left for [`crate::calendars::prepare`] to compute.
     fn from(from: RoutingBody) -> Self {
         Self {
             cross_queue: from.cross_queue,
@@ -183,7 +184,8 @@ impl From<&Policy> for PolicyBody {
 }
 
 impl From<PolicyBody> for Policy {
-    /// Converts the policy without computing open intervals or day start times. See [`crate::calendars::prepare`].
+    /// Converts the API representation to the stored policy. Calendar opening times and the start times of local days
+    /// are left for [`crate::calendars::prepare`] to compute.
     fn from(from: PolicyBody) -> Self {
         let calendar = |body: CalendarBody| Calendar {
             settings: body.into(),

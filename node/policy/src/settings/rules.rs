@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 
 use protocol::attribute::{Attribute, Limit};
 
-/// A condition on an agent's attribute. An agent without the attribute passes only `not_equals` and `not_in`.
+/// A condition on an agent's attribute. If the agent lacks the attribute, only the `not_equals` and `not_in`
+/// comparisons are true.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SelectorBody {
@@ -105,7 +106,7 @@ pub struct ClassificationBody {
     /// Optional skills that raise the match score of agents who have them.
     #[serde(default)]
     pub preferred: Vec<Requirement>,
-    /// An agent to wait for before the conversation is offered to others.
+    /// The preferred agent. The conversation waits for this agent before it is offered to others.
     #[serde(default)]
     pub preferred_agent: Option<Preference>,
     /// Conditions on agent attributes. An agent must satisfy all of them.
@@ -162,10 +163,10 @@ pub struct RuleBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartBody {
-    /// The part's share of conversations, relative to the weights of the rule's other parts.
+    /// This outcome's share of the matching conversations, relative to the weights of the rule's other outcomes.
     #[serde(default = "weight_default")]
     pub weight: u32,
-    /// The queues, priority and agent requirements that this part assigns.
+    /// The queues, priority and agent requirements for conversations that get this outcome.
     pub classification: ClassificationBody,
 }
 

@@ -31,11 +31,13 @@ pub struct Existing {
 pub struct Plan {
     /// The tenant's name, from the `[tenant]` table.
     pub name: String,
-    /// The routing policy. Call [`crate::calendars::prepare`] to compute its open intervals and day start times.
+    /// The routing policy. Before applying it, call [`crate::calendars::prepare`] to precompute its business hours and
+    /// the start times of local days.
     pub policy: Policy,
     /// The agents' IDs and settings, in file order.
     pub agents: Vec<(AgentId, AgentSettings)>,
-    /// The keys that verify the tenant's tokens. They are stored in the cluster metadata.
+    /// The keys that verify the signatures of the tenant's authentication tokens. They are stored in the cluster
+    /// metadata.
     pub keys: Vec<TenantKey>,
     /// The staff sign-in settings, if the file has a `[login]` table.
     pub login: Option<Login>,
@@ -58,7 +60,7 @@ impl Plan {
 #[error("preferred agent {0:?} is not declared in the file and does not exist in the tenant")]
 pub struct PlanError(pub String);
 
-/// A resolver for the queue, agent and calendar names in resources.
+/// Resolves the queue, agent and calendar names in a tenant file's resources to IDs.
 struct ResourceIds<'a>(&'a TenantFile, Ids<'a>);
 
 impl Names for ResourceIds<'_> {
@@ -90,7 +92,8 @@ struct Ids<'a> {
     agents: &'a [AgentId],
 }
 
-/// Returns the existing ID for `name` or its previous name, or generates a new ID.
+/// Returns the ID of the existing object called `name`, also trying its previous name if it was renamed. Generates a
+/// new ID if there is no such object.
 fn known_or_fresh<Id: Copy>(
     known: &BTreeMap<String, Id>,
     were: &BTreeMap<String, String>,
@@ -155,8 +158,8 @@ impl TenantFile {
         }))
     }
 
-    /// Returns a plan whose IDs are 1-based positions in the file, for linting or inspecting the file without a
-    /// cluster.
+    /// Resolves the file's names to placeholder IDs, which are 1-based positions in the file. Use this to lint or
+    /// inspect the file without a cluster.
     pub fn standalone_plan(&self) -> Plan {
         fn positions<Id>(count: usize, made: fn(u128) -> Id) -> Vec<Id> {
             (1..=count as u128).map(made).collect()
@@ -224,7 +227,7 @@ impl TenantFile {
 }
 
 impl Ids<'_> {
-    /// Maps a provisional ID, a 1-based position assigned by the parser, to the final ID.
+    /// Returns the final ID of a queue, given the placeholder ID that the parser assigned to it.
     fn queue(&self, provisional: QueueId) -> QueueId {
         self.queues[provisional.0 as usize - 1]
     }

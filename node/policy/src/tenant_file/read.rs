@@ -23,7 +23,7 @@ use crate::toml_input::{InputErrors, InputLocation, Item, RawValue, Table, sugge
 use protocol::login::Login;
 use protocol::token::{KeyAlgorithm, TenantKey, check_key};
 
-/// The top-level sections other than resources, each with its maximum number of tables.
+/// The top-level sections of a tenant file, excluding resources, and how many times each may occur.
 const PARTS: [(&str, usize); 10] = [
     ("tenant", 1),
     ("routing", 1),
@@ -37,14 +37,14 @@ const PARTS: [(&str, usize); 10] = [
     ("login", 1),
 ];
 
-/// The `[tenant]` table.
+/// The `[tenant]` table of a tenant file, which names the tenant.
 #[derive(Default, Deserialize, ToSchema)]
 struct TenantPart {
     #[schema(min_length = 1, max_length = 64)]
     name: String,
 }
 
-/// A `[[skill]]` table.
+/// A `[[skill]]` table of a tenant file, which declares a skill that agents can have.
 #[derive(Deserialize, ToSchema)]
 struct SkillPart {
     #[schema(min_length = 1, max_length = 64)]
@@ -54,7 +54,8 @@ struct SkillPart {
     description: String,
 }
 
-/// A `[[key]]` table. Exactly one of `secret`, `public_key` and `secret_env` must be set.
+/// A `[[key]]` table of a tenant file, which declares a key for verifying tokens. Exactly one of `secret`, `public_key`
+/// and `secret_env` must be set.
 #[derive(Deserialize, ToSchema)]
 struct KeyPart {
     kid: String,
@@ -66,10 +67,12 @@ struct KeyPart {
     secret_env: Option<String>,
 }
 
-/// The names that a file declares. Each resolves to its 1-based position.
+/// The names of the objects that a tenant file declares. A name's 1-based position in its list serves as a placeholder
+/// ID.
 struct Declared {
     names: [(Kind, Vec<String>); 4],
-    /// The undeclared agents that a policy file refers to. `None` for a full tenant file.
+    /// Collects the agents that the file refers to without declaring them. `None` if the file has agents or keys, in
+    /// which case all agents must be declared.
     elsewhere: Option<RefCell<Vec<String>>>,
 }
 
@@ -131,7 +134,8 @@ fn name_of(item: &Item) -> Option<String> {
     }
 }
 
-/// Removes the `was` keys from the tables of one kind, and returns the previous names keyed by new name.
+/// Removes the `was` keys, which declare renames, from all tables of one kind, such as `[[queue]]`. Returns a map from
+/// each new name to the previous name.
 fn old_names(
     file: &mut Table,
     kind: Kind,
@@ -343,7 +347,8 @@ impl<'a> FileReader<'a> {
         routing
     }
 
-    /// Validates the resources and returns them unresolved. They are read again once the final IDs are known.
+    /// Validates the file's resources, such as webhooks and bots, and returns them as written. The names that they
+    /// refer to are resolved later, once the final IDs are known.
     fn resources(&mut self) -> Vec<DeclaredResource> {
         let mut written = Vec::new();
         for kind in KINDS {

@@ -175,7 +175,7 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
     under(file, &["fallback"]).into_iter().for_each(classification);
 }
 
-/// A table in a list, with its location.
+/// A mutable reference to one element of a TOML array of tables, with its line and path for error messages.
 struct TableCursor<'t> {
     line: usize,
     path: String,
@@ -205,7 +205,7 @@ fn under<'t>(table: &'t mut Table, path: &[&str]) -> Option<&'t mut Table> {
         })
 }
 
-/// Moves the value of each shorthand key in `forms` to its full path.
+/// Expands the shorthand keys that are listed in `forms` by moving each value to the full path that the key stands for.
 fn apply(table: &mut Table, forms: ShorthandExpander, faults: &mut Vec<ValidationError>) {
     for (short, long) in forms {
         let steps: Vec<&str> = long.split('.').collect();
@@ -264,7 +264,7 @@ fn wrap(table: &mut Table, key: &str, field: &str) {
     }
 }
 
-/// Converts a flag such as `drop = true` to the string variant `"drop"`.
+/// Expands shorthand in a skill relaxation step: a flag such as `drop = true` becomes `change = "drop"`.
 fn flags(step: &mut Table) {
     let Some((_, change)) = step.get_mut("change") else {
         return;
@@ -285,8 +285,8 @@ fn flags(step: &mut Table) {
     }
 }
 
-/// Expands `{ 0 = …, 8 = … }` to a list with one value per priority. Omitted priorities inherit the next lower one's
-/// value.
+/// Expands a table keyed by priority, such as `{ 0 = …, 8 = … }`, to a list with one value per priority. An omitted
+/// priority inherits the value of the next lower one.
 fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
     let RawValue::Table(given) = &slots.value else { return };
     let none = Item {
@@ -303,8 +303,8 @@ fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
     slots.value = RawValue::List(list);
 }
 
-/// Fills in an agent's omitted `total` or `interruptible` capacity with the sum of `concurrent_max * cost` over the
-/// channels that count toward that capacity.
+/// Computes defaults for an agent's `total` and `interruptible` capacity if they are omitted. Each default is the sum
+/// of `concurrent_max * cost` over the channels of that kind.
 fn totals(capacity: &mut Table) {
     let Some((
         line,

@@ -242,7 +242,7 @@ fn line_of(text: &str) -> usize {
     WHOLE.lines().position(|line| line.contains(text)).unwrap() + 1
 }
 
-/// Asserts that the errors for the file `text` contain each expected string.
+/// Parses `text` as a tenant file and asserts that the error output contains each of the `expected` strings.
 fn assert_errors(text: &str, expected: &[&str]) {
     let all = error_text(text);
     for one in expected {

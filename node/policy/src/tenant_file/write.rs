@@ -114,7 +114,7 @@ impl Named<'_> {
     }
 }
 
-/// Returns a classification's fields, omitting nulls and empty lists.
+/// Returns the JSON fields of a routing rule's outcome, omitting nulls and empty lists.
 fn given(classification: &Value) -> Map<String, Value> {
     let said = classification.as_object().into_iter().flatten();
     let says = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
@@ -147,7 +147,8 @@ fn format_hours(calendar: &CalendarSettings) -> Map<String, Value> {
     fields(&json!({"name": calendar.name, "time_zone": calendar.time_zone, "weekly": weekly, "exceptions": exceptions}))
 }
 
-/// The fields whose keys are user-defined names, from which `_ms` must not be stripped.
+/// The fields that hold maps with user-defined keys. The writer normally strips the `_ms` suffix from keys, but must
+/// leave these unchanged.
 const MAPS: [&str; 4] = ["skills", "attributes", "channels", "memberships"];
 
 struct TomlWriter {
@@ -156,7 +157,7 @@ struct TomlWriter {
 }
 
 impl TomlWriter {
-    /// Writes a table with `name` first, omitting nulls and values that equal the defaults in `usual`.
+    /// Writes a TOML table with its `name` key first. Omits nulls and values that equal the defaults in `usual`.
     fn section(&mut self, header: &str, said: &Map<String, Value>, usual: &Map<String, Value>) {
         let _ = writeln!(self.text, "\n{header}");
         let name = said.get_key_value("name");

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A node-wide counter that increases whenever any agent or token key changes.
+/// A node-wide counter that increases whenever an agent's settings or a token verification key changes.
 ///
-/// Open connections compare it with the last value that they saw, and recheck their permissions only if it has
-/// increased. Clones share the counter.
+/// Each open connection remembers the last value that it saw, and rechecks its permissions only after an increase.
+/// Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub struct RightsVersion(Arc<AtomicU64>);
 
 impl RightsVersion {
-    /// Increments the counter. Call this once the change to an agent or key is visible to readers.
+    /// Increments the counter to make open connections recheck their permissions. Call this only after the changed
+    /// agent or key is visible to other threads.
     pub fn grow(&self) {
         self.0.fetch_add(1, Ordering::Release);
     }

@@ -116,7 +116,8 @@ fn customer_cannot_perform_staff_actions() {
     );
 }
 
-/// Returns a conversation with agent 1 as assignee, agent 2 as participant, agent 3 invited and agent 4 also offered.
+/// Returns a conversation that involves four agents. Agent 1 is the assignee, agent 2 participates in `role`, agent 3
+/// is invited, and agent 4 has an offer.
 fn with_company(role: Role) -> ConversationView {
     ConversationView {
         participants: vec![(AgentId(2), role)],

@@ -14,7 +14,7 @@ use routing::ids::{AgentId, Epoch, Seq};
 
 use super::{Identity, for_customers, owns, role_in};
 
-/// The audience for which a conversation is filtered.
+/// The kind of user who is viewing a conversation, which determines the details that are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Viewer {
     /// The conversation's customer.
@@ -35,14 +35,14 @@ pub enum MessageAuthor {
     /// A supervisor or administrator who wrote without joining. Contains `None` if the viewer may not know their
     /// identity.
     Supervisor(Option<Principal>),
-    /// The platform, for automatic messages.
+    /// The server itself, which sends automatic messages.
     System,
     /// An external participant, such as a courier, identified by display name.
     External(String),
 }
 
-/// Returns whether a transcript entry of this kind may change who can access the conversation. If so, access must be
-/// rechecked against the conversation's state after the command that wrote the entry.
+/// Returns whether a transcript entry of this kind may change who can access the conversation. After such an entry,
+/// callers must recheck access against the updated conversation.
 pub fn changes_assignee(kind: &EntryKind) -> bool {
     !matches!(
         kind,
@@ -97,8 +97,8 @@ impl Viewer {
         (self == Self::Staff).then_some(reason)
     }
 
-    /// Returns whether this viewer may see the read cursor and typing indicator of the party `who`. Customers see only
-    /// their own and those of agents who can write to them.
+    /// Returns whether this viewer may see the read receipts and typing indicator of `who`. Customers see only their
+    /// own and those of agents who can write to them.
     pub fn notice(self, who: Reader, view: &ConversationView) -> bool {
         match who {
             Reader::Customer => true,
@@ -114,8 +114,8 @@ impl Viewer {
         self == Self::Staff || owner || role_in(agent, view).is_some_and(|role| role.for_customer())
     }
 
-    /// Returns the conversation without the data that this viewer may not see. To customers, an offered conversation
-    /// appears as waiting, and one in wrap-up as closed.
+    /// Returns the conversation with hidden data removed for this viewer. Customers see the status "waiting" while it
+    /// is being offered to an agent, and "closed" during the agent's wrap-up.
     pub fn conversation(self, view: &ConversationView) -> Cow<'_, ConversationView> {
         if self == Self::Staff {
             return Cow::Borrowed(view);

@@ -15,13 +15,14 @@ use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
 
 use crate::access::{Denied, Identity, STAFF};
 
-/// The name prefix with which a conversation's tags appear in routing rules. For example, a rule tests for the tag
-/// `press` with `'tag.press' in trusted`.
+/// The prefix that routing rules use to refer to a conversation's tags. For example, `'tag.press' in trusted` tests for
+/// the tag `press`.
 pub const TAG: &str = "tag.";
 
-/// Returns the maps `(attributes, trusted)` that routing rules see, with origin prefixes removed from the names.
+/// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
+/// from the names.
 ///
-/// The first contains all attributes. The second contains only those set by staff or by a signed token.
+/// The first map contains all attributes. The second contains only those set by staff or by a signed token.
 pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
     let of = |begin: &'static str| {
         all.iter()
@@ -37,8 +38,8 @@ pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTre
 }
 
 impl Identity {
-    /// Returns the attributes of a new conversation: those that the caller supplied in `said`, plus those in their
-    /// token. Each name is prefixed according to its origin.
+    /// Combines the attributes that the caller supplied in `said` with those in their token, for a new conversation.
+    /// Names get a prefix such as `token.` or `staff.` that records who set them.
     ///
     /// # Errors
     /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
@@ -51,7 +52,8 @@ impl Identity {
         said.chain(signed).collect()
     }
 
-    /// Prefixes the caller's attribute changes according to their origin. A value of `None` removes the attribute.
+    /// Prepares the caller's attribute changes by adding the name prefix, such as `staff.`, that records who set them.
+    /// A value of `None` removes the attribute.
     ///
     /// # Errors
     /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.

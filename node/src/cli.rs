@@ -69,7 +69,7 @@ enum Command {
     Start(start::StartArgs),
     /// Run a node from a configuration file
     Serve(ServeArgs),
-    /// Run the SIP bridge of a voice line.
+    /// Run the SIP bridge that connects a voice line's phone calls to the cluster.
     ///
     /// The bridge works with Kamailio and rtpengine. It plays hold music, rings agents, and mixes and records calls.
     Bridge(bridge::BridgeArgs),
@@ -96,10 +96,11 @@ enum Command {
     /// Export and verify a tenant's audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Send an outbound campaign, respecting each recipient's quiet hours and agent capacity.
+    /// Send an outbound campaign message to a list of recipients, respecting their quiet hours and the agents'
+    /// capacity.
     ///
-    /// Progress is recorded in a file named like the recipient list with `.done` appended. Run the command again to
-    /// resume an interrupted campaign.
+    /// Progress is saved next to the recipient list, in a file with the same name plus `.done`. Run the command again
+    /// to resume an interrupted campaign.
     Campaign(campaign::CampaignArgs),
     /// Print a tenant's event feed in order, as one JSON object per line
     Feed(feed::FeedArgs),
@@ -140,7 +141,7 @@ struct DemoArgs {
     /// Directory for the demo's configuration, logs and data
     #[arg(long, value_name = "DIR", default_value_os_t = DemoOptions::default().data)]
     data: PathBuf,
-    /// Base port. Node n listens on the base port plus n, plus 100 + n and plus 200 + n
+    /// Base port number. Node N listens on three ports: base + N, base + 100 + N and base + 200 + N
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().port_base)]
     port_base: u16,
     /// Stop after this duration, such as `30s` or `5m`, and print a summary of conversations and messages
@@ -182,7 +183,7 @@ enum ConfigCommand {
     },
     /// Print a complete configuration file with comments
     Default,
-    /// Print the reference of all node settings as Markdown
+    /// Print reference documentation for all node settings as Markdown
     Reference,
 }
 
@@ -217,7 +218,7 @@ pub(crate) enum CliError {
     /// The node returned an error response.
     #[error("{0}")]
     Refused(admin::ApiError),
-    /// The storage of the node that this process was running failed.
+    /// A storage failure stopped the node that was running in this process.
     #[error("{0}")]
     Storage(#[from] StorageFailed),
     /// The command failed for a reason that no other variant covers.
@@ -356,8 +357,8 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Prints a note if a certificate expires soon or its file cannot be read. Fails if the certificate is invalid or has
-/// expired.
+/// Reports on a TLS certificate for `kaiwa config check`. Prints a note if it expires soon or its file cannot be read,
+/// and fails if it is invalid or has expired.
 fn certificate(which: Certificate, ends_unix_s: Result<i64, TlsError>) -> Result<(), CliError> {
     match ends_unix_s.map(|ends| which.expiry_warning(ends, unix_now_s())) {
         // The configuration may be validated on a different machine than the one that has the certificate.

@@ -13,8 +13,8 @@
 
 mod cli;
 
-/// The global allocator. Memory is often freed on a different thread than the one that allocated it, and the system
-/// allocator takes a lock in that case.
+/// The global allocator. mimalloc is used because memory is often allocated on one thread and freed on another, which
+/// makes the system allocator take a lock.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -64,7 +64,8 @@ fn of(name: &str) -> String {
     token("k", role, name)
 }
 
-/// A user's view of a conversation and its entries by sequence number, or the error that the user received.
+/// The conversation and its transcript entries (keyed by sequence number) as one user sees them, or the error that the
+/// user received.
 type Shown = Result<(Value, BTreeMap<u64, Value>), String>;
 
 impl Chat {
@@ -94,8 +95,8 @@ impl Chat {
         }
     }
 
-    /// Produces `undelivered` and external participant entries in a second conversation, whose channel fails every
-    /// send, and compares them.
+    /// Checks that REST and WebSocket clients see the same `undelivered` and external participant entries. To produce
+    /// them, it uses a second conversation on a channel that fails every send.
     async fn loses_an_answer(&mut self) {
         let key = json!({"value": "ours"});
         self.nodes.admin(Method::PUT, "resources/secret/key", Some(key)).await;

@@ -44,7 +44,8 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 
 struct Store {
     folder: TempDir,
-    /// The HTTP and gRPC ports of the S3, master, volume and filer servers, as four consecutive pairs.
+    /// The ports of the four SeaweedFS servers (S3, master, volume and filer), as an HTTP port followed by a gRPC port
+    /// for each.
     ports: Vec<u16>,
     running: Option<Running>,
 }
@@ -166,7 +167,8 @@ impl Ann {
         begun.headers()["location"].to_str().unwrap().to_owned()
     }
 
-    /// Completes a resumable upload, switching to the next node after each attempt until the last byte is acknowledged.
+    /// Sends `content` to the resumable upload at `path`, retrying until all of it is acknowledged. Each retry goes to
+    /// the next node in `nodes`.
     async fn uploads(&self, nodes: &[String], path: &str, content: &[u8]) {
         let mut tried = 0;
         until("the upload is complete", async || {

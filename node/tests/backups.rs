@@ -139,7 +139,8 @@ fn files_in(backup: &str) -> BTreeMap<PathBuf, Vec<u8>> {
     files.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
 }
 
-/// Asserts that `backup create` fails with `expected`, and does not modify the location, which is the first argument.
+/// Asserts that `kaiwa backup create` fails with an error containing `expected` and leaves the existing backup
+/// unchanged. `arguments[0]` must be the backup location.
 fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expected: &str) {
     let before = files_in(arguments[0]);
     let mut command = vec!["backup", "create"];

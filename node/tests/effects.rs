@@ -1,7 +1,8 @@
-//! Bot turns and outbound deliveries on real nodes, while conversation actors, the event consumer and leaders fail.
+//! Tests that bot replies are generated and delivered on real nodes despite failures of conversation actors, the event
+//! consumer and shard leaders.
 //!
-//! Customers write through an HTTP channel, a bot echoes each message, and the channel's provider records the replies. A reply
-//! arrives only if both the bot's turn and the delivery happened.
+//! Customers send messages through an HTTP channel, a bot echoes each one, and a fake messaging provider records the
+//! replies. A recorded reply proves that both the bot call and the outbound delivery happened.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -83,7 +84,7 @@ const PENDING_EFFECTS: (&str, &str) = ("kaiwa_effects_pending", "");
 struct Peer {
     /// Conversation IDs by customer.
     conversations: BTreeMap<String, String>,
-    /// Accepted replies by customer, in the order of arrival.
+    /// The replies that the fake messaging provider accepted, by customer and in order of arrival.
     replies: BTreeMap<String, Vec<String>>,
     is_provider_down: bool,
     rejected: usize,
@@ -118,7 +119,7 @@ fn texts(customer: &str, numbers: Range<u32>) -> Vec<String> {
 
 struct World {
     nodes: Nodes,
-    /// The nodes that have not been killed.
+    /// The IDs of the nodes that are still running.
     alive: Vec<u64>,
     peer: SharedPeer,
     server: JoinHandle<()>,
@@ -151,7 +152,8 @@ impl World {
         }
     }
 
-    /// Sends numbered messages from a customer. Like a provider, it repeats each one until the cluster accepts it.
+    /// Sends one inbound message from `customer` for each number in `numbers`. Each is retried until the cluster
+    /// accepts it, as a real messaging provider would do.
     async fn write(&self, customer: &str, numbers: Range<u32>) {
         let node = self.nodes.cluster.api_url(self.alive[0]).unwrap();
         for text in texts(customer, numbers) {

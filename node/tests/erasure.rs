@@ -1,5 +1,5 @@
-//! Checks that erased data disappears from the API immediately, and that the data and its key seeds later disappear
-//! from every node's disk.
+//! Checks that erased data disappears from the API immediately. The data, and the seeds of its encryption keys, must
+//! later disappear from every node's disk too.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -81,7 +81,8 @@ fn keys(disk: &BTreeMap<PathBuf, Vec<u8>>) -> Vec<Keys> {
         .collect()
 }
 
-/// Returns the key at `leaf` and every seed that it can be derived from.
+/// Returns the encryption key at `leaf` in the key derivation tree, and every ancestor seed that could be used to
+/// derive it again.
 fn leading_to(keys: &Keys, leaf: KeyPath) -> Vec<Seed> {
     let above = (0..128).filter(|bit| 1_u128 << bit >= leaf.0 & leaf.0.wrapping_neg());
     let above = above.map(|bit| {

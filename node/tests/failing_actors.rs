@@ -248,8 +248,8 @@ async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(Serv
     timeout(TIMEOUT, found).await.expect(what)
 }
 
-/// Connects an agent and signs them in after the initial snapshot has arrived, so that every offer comes as a
-/// notification.
+/// Connects an agent, waits for the initial state snapshot, and then signs the agent in. This order ensures that each
+/// offer arrives as its own frame instead of inside the snapshot.
 async fn sign_in(world: &mut World, name: &str) -> (Client, ClientEvents) {
     let (agent, mut events) = world.client(Role::Agent, name);
     next_frame(&mut events, "the snapshot", |frame| {
@@ -268,7 +268,8 @@ async fn next_offer(events: &mut ClientEvents) -> ConversationId {
     .await
 }
 
-/// A customer's conversation, with the sequence numbers of the messages acknowledged and of the entries received.
+/// A test customer's conversation. It tracks the sequence numbers of acknowledged messages and of received transcript
+/// entries, to detect lost or duplicate messages.
 struct Chat {
     customer: Client,
     events: ClientEvents,
@@ -290,7 +291,7 @@ impl Chat {
         }
     }
 
-    /// Sends messages until `is_done`, at most ten per second to stay below the rate limit.
+    /// Sends messages until `is_done` returns `true`, at most ten per second to stay below the rate limit.
     async fn write_until(&mut self, what: &str, is_done: impl AsyncFn() -> bool) {
         let (until, mut pace) = (
             Instant::now() + TIMEOUT,

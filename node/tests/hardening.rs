@@ -19,8 +19,8 @@ use super::real_nodes::{self, TENANT};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts one node from a shell that first runs the command `first`, and loads the demo tenant. `more` is added to the
-/// node's configuration.
+/// Starts a single node and loads the demo tenant. The shell command `first` runs before the node starts, for example
+/// to set a `ulimit`. `more` is extra TOML for the node's configuration.
 async fn start(dir: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
     let place = NodeSetup {

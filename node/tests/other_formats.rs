@@ -1,4 +1,4 @@
-//! The binary refuses data directories and backups of builds with another data format, and leaves them untouched.
+//! Tests that `kaiwa` rejects data directories and backups in an incompatible data format, and leaves them unmodified.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -9,7 +9,8 @@ use std::time::SystemTime;
 
 use routing::command::FORMAT;
 
-/// The start of a backup of format 1: the marker and the header of shard 0, with its checksum.
+/// The first bytes of a backup file in the obsolete data format 1: the magic bytes, the header for shard 0 and its
+/// checksum.
 const OLD_BACKUP: &[u8] =
     b"kaiwa-bk\x01\x26\x00\x00\x00\x01\x2000000000000000000000000000000001\x00\x00\x09\x01\x1e\xe7\xb9\x58";
 
@@ -34,14 +35,14 @@ fn write(path: &Path, bytes: impl AsRef<[u8]>) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Writes `node.toml` for a node whose data directory is `data`, both in `root`.
+/// Writes the configuration file `root/node.toml`, with `root/data` as the data directory.
 fn write_config(root: &Path) {
     let data = root.join("data");
     let text = format!("[node]\nid = 1\ndata_dir = {data:?}\n[tls]\ninsecure_plaintext = true\n");
     write(&root.join("node.toml"), text);
 }
 
-/// Runs the binary in `root`, and asserts that it refuses format `found` without modifying anything there.
+/// Runs `kaiwa` in `root`, and asserts that it reports the incompatible data format `found` and modifies no files.
 fn assert_refused(root: &Path, arguments: &str, found: u16) {
     let expected = format!("has data format {found}, but this build uses format {FORMAT}");
     assert_fails_with(root, arguments, &expected);

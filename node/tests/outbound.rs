@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::real_nodes::{Nodes, PLAIN, TIMEOUT, token};
 
-/// Accepts every email and passes its source to `inbox`.
+/// Runs a fake SMTP server that accepts every email and sends the raw message to `inbox`.
 async fn smtp_server(listener: TcpListener, inbox: mpsc::UnboundedSender<String>) {
     let mut sessions = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {

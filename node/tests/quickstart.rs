@@ -31,7 +31,8 @@ fn free_port() -> u16 {
     cluster::ports::reserve().unwrap().port()
 }
 
-/// Returns a value for `--port-base`, and the sockets that reserve the nodes' ports as `cluster::ports::reserve` does.
+/// Finds a `--port-base` for `kaiwa demo` for which all node ports are free. Also returns UDP sockets that reserve
+/// those ports against other tests until they are dropped.
 fn free_demo_ports() -> (u16, Vec<UdpSocket>) {
     const OFFSETS: [u16; 9] = [1, 2, 3, 101, 102, 103, 201, 202, 203];
     let reserve = |port: u16| {

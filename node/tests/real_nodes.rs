@@ -101,7 +101,7 @@ impl Nodes {
         Self::with_tenant_on(nodes, file, place).await
     }
 
-    /// Starts nodes that all have the setup `place`, and loads the tenant `file`.
+    /// Starts a cluster in which every node uses the launch settings `place`, and loads the tenant file text `file`.
     pub(crate) async fn with_tenant_on(nodes: u64, file: &str, place: NodeSetup) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let options = LocalOptions {

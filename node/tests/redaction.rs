@@ -1,5 +1,5 @@
-//! Checks that redacted text never reaches a disk. Redaction rules must apply on every node as soon as they are saved,
-//! to REST and WebSocket messages, including first messages.
+//! Checks that text matched by a redaction rule is never written to disk. A rule must take effect on every node as soon
+//! as it is saved. It must cover REST and WebSocket messages, including the one that starts a conversation.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Checks on a real node that a new follower of a conversation does not make existing followers read it again.
+//! Checks on a real node that subscribing to a conversation does not cause it to be resent to its existing subscribers.
 
 use protocol::token::Role;
 use reqwest::Method;

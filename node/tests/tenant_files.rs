@@ -80,7 +80,8 @@ async fn renaming_a_queue_with_waiting_conversations_requires_its_old_name() {
     assert_eq!(view["phase"], "waiting");
 }
 
-/// The export must be the same on different nodes, and after all nodes were killed and restarted.
+/// Checks that an exported tenant file contains what was loaded and can be loaded again. The export must be identical
+/// on different nodes and after a full cluster restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_round_trips_a_loaded_file() {
     let mut nodes = Nodes::start(3).await;

@@ -1,7 +1,7 @@
-//! A channel that is defined outside the server receives and sends messages on a real node.
+//! Tests that a channel driver defined outside the server can receive and send messages on a real node.
 //!
-//! The `kaiwa` binary does not have this driver. So the node is a second process of this test program, which registers the driver
-//! and then runs the server.
+//! The `kaiwa` binary does not include this driver. The test therefore starts its own executable as the node, and that
+//! process registers the driver before running the server.
 
 mod pigeon;
 
@@ -29,7 +29,7 @@ const TEST_NAME: &str = "toy_channel::a_registered_driver_is_validated_receives_
 /// The environment variable with the node's configuration file. It is set only in the node's process.
 const NODE_CONFIG: &str = "TOY_NODE_CONFIG";
 
-/// Replaces the command `kaiwa serve --config FILE` with this test.
+/// Returns launch settings that start this test executable as the node, instead of `kaiwa serve --config FILE`.
 fn node_setup() -> NodeSetup {
     let script = format!(r#"export {NODE_CONFIG}="$3"; exec "$TOY_NODE_PROGRAM" --exact {TEST_NAME} --nocapture"#);
     let program = std::env::current_exe().unwrap();
@@ -53,7 +53,8 @@ async fn run_node(file: PathBuf) {
         .unwrap();
 }
 
-/// Saves the account `loft` with this `driver` table, and returns the status and the response.
+/// Saves a channel account named `loft` with the given `driver` settings, and returns the HTTP status and response
+/// body.
 async fn save_account(nodes: &Nodes, driver: Value) -> (u16, Value) {
     let admin = nodes.cluster.admin_url(1).unwrap();
     let url = format!("{admin}/v1/admin/tenants/{TENANT}/resources/channel/loft");

@@ -52,14 +52,16 @@ fn put_queue() -> Command {
     Command::PutQueue { queue, settings }
 }
 
-/// Encodes `put_queue` as compressed JSON after changing its JSON.
+/// Returns an encoded `PutQueue` log command after `change` has modified its JSON. Tests use it to build malformed
+/// commands.
 fn json_command(change: impl FnOnce(&mut Value)) -> Bytes {
     let mut json = serde_json::to_value(put_queue()).unwrap();
     change(&mut json);
     codec::encode(&(3u16, TENANT, NO_KEY, log_codec::pack(&json, 1 << 20).unwrap()))
 }
 
-/// Checks that the validator refuses each bad command, and that a batch with it applies nothing, not even `good` before it.
+/// Asserts that each command in `bad` fails validation. Also asserts that a batch of the valid command `good` followed
+/// by a bad command leaves the state unchanged.
 fn assert_refused(shard: ShardId, good: &Bytes, mut bad: Vec<(&str, Bytes)>) {
     bad.extend([
         ("empty", Bytes::new()),

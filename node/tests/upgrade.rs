@@ -1,4 +1,5 @@
-//! Tests rolling upgrades on real nodes. The test-only format of `runtime::next_format` stands in for another release.
+//! Tests rolling upgrades on real nodes. A newer release is simulated with the test-only log format in
+//! `runtime::next_format`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -18,7 +19,8 @@ const CURRENT: &str = "";
 const NEXT: &str = "format::next_build=return";
 const UNVERSIONED: &str = "format::unversioned_change=return";
 
-/// Starts a stopped node as the given build, and waits until it answers requests.
+/// Starts a stopped node and waits until it responds. `build` is the failpoint setting that selects which release the
+/// node simulates.
 async fn start(cluster: &mut LocalCluster, node: u64, build: &str) {
     let environment = &mut cluster.place_mut(node).unwrap().environment;
     environment.insert("FAILPOINTS".to_owned(), build.into());
@@ -47,7 +49,8 @@ async fn put_queue(cluster: &LocalCluster, node: u64, number: u128) {
     eventually(async || cluster.admin(node, Method::PUT, &path, Some(&body)).await.map(drop)).await;
 }
 
-/// Waits until all three nodes are ready and have the same state at `version`, with the queues numbered `1..=queues`.
+/// Waits until all three nodes are ready, use log format `version` and have identical state. Then asserts that the
+/// queues numbered `1..=queues` exist.
 async fn assert_converges(cluster: &mut LocalCluster, version: u16, queues: u128) {
     cluster.wait_ready(TIMEOUT).await.unwrap();
     eventually(async || {
@@ -68,7 +71,8 @@ async fn assert_converges(cluster: &mut LocalCluster, version: u16, queues: u128
     }
 }
 
-/// Waits until both replicas of node 3 have stopped, and checks that every operator-facing signal gives the reason.
+/// Waits until both shard replicas on node 3 have stopped. Asserts that the status API, `/readyz`, the log and the CLI
+/// all report `reason`, and that the metrics count both replicas.
 async fn assert_third_stops(cluster: &LocalCluster, reason: &str) {
     let says = |what: &str, text: String| {
         anyhow::ensure!(text.contains(reason), "{what} does not say `{reason}`: {text}");

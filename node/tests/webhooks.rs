@@ -1,4 +1,4 @@
-//! Tests webhook delivery from real nodes to an unreliable receiver while the leader is killed.
+//! Tests that real nodes deliver webhooks even if the receiver is unreliable and the shard's leader is killed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -31,8 +31,8 @@ struct Buckets {
 pub struct RateLimitBucket(Arc<Mutex<Bucket>>);
 
 impl RateLimiter {
-    /// Creates a limiter that allows each caller `per_second` requests per second, in bursts of up to `burst`. Zero is
-    /// treated as 1.
+    /// Creates a limiter that allows each caller `per_second` requests per second, in bursts of up to `burst` requests.
+    /// If either argument is 0, 1 is used instead.
     pub fn new(per_second: u64, burst: u64) -> Self {
         Self {
             per_second: per_second.max(1) as f64,
@@ -82,7 +82,6 @@ impl RateLimitBucket {
     }
 }
 
-/// A token bucket.
 #[derive(Debug)]
 struct Bucket {
     per_second: f64,

@@ -56,8 +56,8 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Creates a client for `place`, which is `bucket` or `bucket/prefix`. `url` is the store's endpoint and defaults
-    /// to Amazon S3 in `region`.
+    /// Creates an S3 client. `place` is a bucket name with an optional key prefix, such as `bucket` or `bucket/prefix`.
+    /// `url` is the store's endpoint and defaults to Amazon S3 in `region`.
     ///
     /// # Errors
     /// Fails if the endpoint is not a valid URL or the HTTP client cannot be initialized.

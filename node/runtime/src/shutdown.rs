@@ -10,13 +10,16 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 
-/// The time limit for each step of closing: sending the close frame, and waiting for the peer's.
+/// The timeout for each step of the WebSocket closing handshake: sending the close frame, and waiting for the peer's
+/// reply.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Completes the handshake after either side has sent a close frame.
+/// Completes the WebSocket closing handshake after either side has sent a close frame. Reads until the stream ends or
+/// the timeout expires.
 ///
-/// tungstenite only queues its reply to a close frame and writes it on the next read, so dropping the socket earlier makes the client
-/// report 1006. Reading also consumes the client's reply to our close frame, which would otherwise cause a TCP reset.
+/// tungstenite writes its reply to a close frame only on the next read. Without that read, the client reports an
+/// abnormal closure (code 1006). Reading also consumes the client's reply to our close frame, which would cause a TCP
+/// reset if left unread.
 pub async fn finish_close(stream: &mut (impl Stream<Item = Result<Message, axum::Error>> + Unpin)) {
     let read_to_end = async { while let Some(Ok(_)) = stream.next().await {} };
     let _ = timeout(CLOSE_TIMEOUT, read_to_end).await;
@@ -38,7 +41,7 @@ pub fn close_for(error: axum::Error) -> Option<(u16, &'static str)> {
 pub struct Shutdown(watch::Sender<bool>);
 
 impl Shutdown {
-    /// Tells all sockets to close and waits for their handshakes, for at most three seconds.
+    /// Tells all WebSocket handlers to close their sockets, and waits up to three seconds for them to finish.
     pub async fn close_sockets(&self) {
         self.0.send_replace(true);
         let _ = timeout(3 * CLOSE_TIMEOUT, self.0.closed()).await;

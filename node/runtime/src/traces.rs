@@ -35,7 +35,7 @@ use crate::workers::Workers;
 const QUEUED_SPANS_MAX: usize = 8_192;
 /// The maximum number of spans per export request.
 const BATCH_MAX: usize = 512;
-/// The pause after an export request whose batch was not full.
+/// How long the exporter waits for more spans to accumulate after sending a batch that was not full.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -146,8 +146,8 @@ pub fn command(tenant: TenantId, name: &'static str, began: SystemTime, receipt:
     }
 }
 
-/// Records the `commit` span of a message, note or whisper that the shard's leader has applied, if its trace is
-/// sampled.
+/// Records the `commit` span for a transcript entry after the shard's leader has applied it. Does nothing unless the
+/// entry is a message, note or whisper and its trace is sampled.
 pub fn committed(tenant: TenantId, entry: &Entry) {
     let is_said = matches!(
         entry.kind,
@@ -159,8 +159,8 @@ pub fn committed(tenant: TenantId, entry: &Entry) {
     }
 }
 
-/// Records the `deliver` span of an entry that is written to the socket of a client with `role`, if its trace is
-/// sampled. `at_ms` is the entry's timestamp.
+/// Records the `deliver` span for a transcript entry that was written to a client's WebSocket, if its trace is sampled.
+/// The span starts at `at_ms`, the entry's timestamp. `role` is the recipient's role.
 pub fn delivered(tenant: TenantId, conversation: ConversationId, seq: Seq, at_ms: Millis, role: &'static str) {
     if let Some(trace) = trace(tenant, conversation, seq) {
         tracing::debug!(trace = %trace.id, %conversation, seq, role, "delivered");

@@ -22,23 +22,25 @@ use tokio_util::sync::CancellationToken;
 
 use crate::metrics;
 
-/// How long an actor must run before its earlier failures are forgotten.
+/// How long a restarted worker must run before its failure count and restart backoff are reset.
 pub const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// The delay before the first restart. It doubles with each consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest delay before a restart.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// The number of consecutive failures at which a worker counts as failing.
+/// The number of consecutive panics after which a worker is reported as failing and the node fails its readiness check.
 const FAILING_AFTER: u32 = 3;
 
 static FAILPOINTS_CHANGED: Notify = Notify::const_new();
 
-/// Makes every worker evaluate its failpoint, `workers::NAME`. An idle worker would otherwise never reach it.
+/// Wakes every worker to check its fault injection point, `workers::NAME`. Call this after configuring a failpoint,
+/// because an idle worker would not otherwise notice the change.
 pub fn failpoints_changed() {
     FAILPOINTS_CHANGED.notify_waiters();
 }
 
-/// Exponential backoff between the restarts of one actor: 100 ms, doubling up to 10 s. It never gives up.
+/// The exponential backoff for restarting a failed actor. The delay starts at 100 ms and doubles up to 10 s, and the
+/// number of restarts is unlimited.
 #[derive(Debug, Default)]
 pub struct RestartPolicy {
     failures: u32,
@@ -69,10 +71,11 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Runs `run()` as a supervised actor on the current runtime, and again with backoff after each panic. The worker ends when
-    /// the future returns. When the group stops, the future is dropped.
+    /// Spawns a background worker that runs the future returned by `run`. If the future panics, `run` is called again
+    /// after a backoff delay. The worker ends when the future completes, and is canceled when this group stops.
     ///
-    /// `name` is the `worker` label in metrics and names the failpoint `workers::NAME`. Several workers may share a name.
+    /// `name` is the `worker` label in metrics and names the failpoint `workers::NAME`. Several workers may share a
+    /// name.
     pub fn spawn<Fut>(&self, name: &'static str, run: impl Fn() -> Fut + Send + Sync + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -200,7 +203,7 @@ impl Actor for Worker {
     }
 }
 
-/// Counts a worker as failing until it is dropped.
+/// A guard that reports a worker as failing, in metrics and in the readiness check, until the guard is dropped.
 struct Failing(Worker);
 
 impl Failing {
@@ -228,8 +231,8 @@ mod tests {
 
     use super::*;
 
-    /// Spawns a worker that panics on its first `panics` starts. The receiver gets the time of each start, and closes when the
-    /// worker has ended for good.
+    /// Spawns a worker that panics the first `panics` times it starts. Returns a channel that receives the time of each
+    /// start and closes once the worker has stopped permanently.
     fn spawn_flaky(workers: &Workers, panics: u32) -> mpsc::UnboundedReceiver<Instant> {
         let (started, starts) = mpsc::unbounded_channel();
         let count = AtomicU32::new(0);

@@ -1,4 +1,4 @@
-//! The features of a node. To add a feature crate, list it here.
+//! The list of feature crates that a node runs, such as webhooks, files and voice. Register new feature crates here.
 
 use std::sync::Arc;
 

@@ -210,8 +210,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     Ok(())
 }
 
-/// Logs and counts a storage failure from the previous run. That process exited before its metrics could be scraped, so
-/// this one must trigger the alert.
+/// Logs a storage failure that stopped the previous process, records it in the metrics, and deletes the marker file
+/// `note`. The previous process exited before its metrics could be scraped, so this one must trigger the alert.
 fn report_failure(note: &Path) {
     if let Ok(why) = std::fs::read_to_string(note) {
         tracing::error!(
@@ -288,7 +288,8 @@ fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) 
     }
 }
 
-/// Returns the shared state, and the routers of the public and the admin listener.
+/// Builds the HTTP routers. Returns the state shared by all handlers, the public API's router and the admin API's
+/// router.
 fn routers(
     config: &NodeConfig,
     engine: &Engine,
@@ -380,7 +381,8 @@ async fn wait_for_shutdown(until: StopCondition) {
     }
 }
 
-/// Drains the node and waits until all client WebSockets have closed.
+/// Prepares the node for shutdown by transferring its shard leadership and redirecting its clients to other nodes.
+/// Returns once all client WebSockets have closed.
 async fn drain(engine: &Engine) {
     metrics::draining(true);
     engine.drain().await;

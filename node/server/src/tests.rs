@@ -1,4 +1,4 @@
-//! Tests of the routes of all features together, on the in-memory backend.
+//! API tests that run the routes of all features against an in-memory backend.
 
 mod access_matrix;
 mod admin;

@@ -1,4 +1,5 @@
-//! The node's own background workers. Features start theirs in [`engine::Feature::start`].
+//! Background workers for node housekeeping, such as replica placement and clock synchronization. Feature crates start
+//! their own workers in [`engine::Feature::start`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +13,15 @@ use runtime::config::NodeConfig;
 
 use crate::reload::{self, Reloader};
 
-/// How often the node adopts the cluster's time and checks when its certificates expire.
+/// How often the node synchronizes its clock with the cluster and checks its TLS certificates for upcoming expiration.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before each attempt to announce this node. It gives a restarted node time to replay the cluster metadata.
+/// The delay before each attempt to register this node's URL and zone in the cluster metadata. It gives a restarted
+/// node time to load the existing metadata first.
 const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 /// The interval between purges of expired event feed items.
 const FEED_PURGE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Starts the workers. They run until the node stops.
+/// Starts the node's housekeeping workers, which run until the node stops.
 pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCertificateStore>, reloader: Arc<Reloader>) {
     let workers = engine.workers();
     let address = (config.node.api_advertise.clone(), config.node.zone.clone());
@@ -76,7 +78,8 @@ async fn purge_old_feeds(engine: Engine) {
     }
 }
 
-/// Keeps the wall clock in step with the cluster, and warns of certificates that expire soon.
+/// Periodically synchronizes the node's clock with the cluster's time, and warns about TLS certificates that expire
+/// soon.
 async fn track_time(engine: Engine, https: Option<TlsCertificateStore>) {
     let (mut between_nodes, mut for_clients) = (
         CertificateMonitor::new(BETWEEN_NODES),

@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The options that select a node's admin API and authenticate to it.
+/// The command-line options that specify the URL and key of a node's admin API.
 #[derive(Clone, Debug, Args)]
 pub(super) struct AdminArgs {
     /// URL of a node's admin API

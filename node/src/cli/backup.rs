@@ -27,11 +27,11 @@ use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
 const SECRET_MIN_BYTES: usize = 32;
-/// The size in bytes up to which `kaiwa backup create` reads a shard's newest backup file in full before adding to the
-/// backup.
+/// The largest existing backup file that `kaiwa backup create` verifies in full before writing a new backup. To avoid
+/// long downloads, it checks only the header of larger files, except for the metadata shard.
 const SMALL_FILE_BYTES: u64 = 4 << 20;
-/// The number of bytes that `kaiwa backup create` reads from a backup file that is too large to read in full. It is
-/// enough for the encryption header.
+/// The number of bytes to read when checking only the header of a backup file. This is enough to contain the encryption
+/// header.
 const HEADER_BYTES: u64 = 4 << 10;
 
 #[derive(Debug, Subcommand)]
@@ -169,11 +169,11 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Verifies one shard's `files` starting at the last full backup, and returns them oldest first. `keep` receives each
-/// file, rewound.
+/// Verifies a shard's latest full backup and the incremental backups after it, and returns their metadata, oldest
+/// first. Each file is rewound and passed to `keep`, whose result is returned with the metadata.
 ///
 /// # Errors
-/// Fails if a file is unreadable or does not continue the previous one. [`restore_node`] applies the same rule.
+/// Fails if a file is unreadable or does not continue from the previous one. [`restore_node`] applies the same rule.
 async fn verified_chain<T>(
     store: &Store,
     files: &[BackupFile],
@@ -238,7 +238,9 @@ fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>
     encryption::decrypt(BufReader::with_capacity(256 << 10, file), secret)
 }
 
-/// Returns a node with an open replica for each shard, and the ID of the cluster that all `admins` belong to.
+/// Chooses a node from `admins` to back up each shard from. Returns the chosen nodes and the cluster's ID.
+///
+/// Fails if the nodes belong to different clusters, or if a shard is stored only on nodes that are not in `admins`.
 async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String), CliError> {
     let (mut holders, mut remote_shards, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for admin in admins {
@@ -269,8 +271,8 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
     }
 }
 
-/// Returns whether `file` is encrypted, and the result of reading it with `secret`. That result is `Ok(None)` if only
-/// the header was read.
+/// Checks that an existing backup file can be read with `secret`. Returns whether the file is encrypted, and its
+/// metadata or the read error. The metadata is `None` for a large file, because only the header is checked.
 ///
 /// # Errors
 /// Fails if the file cannot be fetched from `store`.
@@ -293,8 +295,8 @@ async fn inspect(
     Ok((is_encrypted, decrypted.map(|_| None)))
 }
 
-/// Checks that a new backup encrypted with `secret` can be added to `files`. Returns the cluster IDs found in the
-/// newest file of each shard.
+/// Checks that a new backup encrypted with `secret` is compatible with the existing backup `files`. Returns the IDs of
+/// the clusters that wrote each shard's newest file, where known.
 async fn check_location(
     store: &Store,
     files: &BTreeMap<ShardId, Vec<BackupFile>>,
@@ -396,8 +398,8 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
     commit_all(&store, pending).await
 }
 
-/// Adds pending files to `store` and prints a line for each. Each tuple is the temporary file, its final name, and the
-/// log index after which it starts.
+/// Moves newly downloaded backup files into `store` and prints a summary of each. Each tuple holds the temporary file,
+/// its final name, and the log index that precedes its first entry.
 async fn commit_all(store: &Store, pending: Vec<(PendingFile, BackupFile, u64)>) -> Result<(), CliError> {
     for (draft, file, after) in pending {
         store.commit(draft, &file).await?;

@@ -16,7 +16,8 @@ use super::admin::{Admin, AdminArgs, ApiError};
 use super::tenant::{escaped, named};
 use super::{CliError, block_on, print_line};
 
-/// The delay before retrying recipients who were in their quiet hours.
+/// How long to wait before retrying recipients who were skipped because of their quiet hours (local times when they
+/// must not be contacted).
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the node may stay unreachable before the campaign stops.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
@@ -43,8 +44,8 @@ pub(super) struct CampaignArgs {
 /// between runs.
 struct Journal {
     path: PathBuf,
-    /// The Unix time in milliseconds when the journal was created. It salts the idempotency keys, so that a new journal
-    /// sends the messages again.
+    /// The journal's creation time, in Unix milliseconds. It is part of each idempotency key, so messages sent with a
+    /// new journal are not discarded as duplicates of an earlier run.
     run: u64,
     done: BTreeSet<u64>,
     file: File,

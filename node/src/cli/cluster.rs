@@ -29,12 +29,12 @@ pub(super) enum ClusterCommand {
     },
     /// Add a running node with an empty data directory to the cluster.
     ///
-    /// The node becomes a voter in every shard. If the number of replicas is limited, it joins only the shards that are
-    /// placed on it.
+    /// The node becomes a voting replica of every shard. If the number of replicas per shard is limited, it joins only
+    /// the shards that the cluster assigns to it.
     AddNode {
         /// ID of the new node, as set in its `node.id`
         id: u64,
-        /// Address at which the other nodes reach the new node, as `host:port`
+        /// Address that the other nodes use to connect to the new node, as `host:port`
         address: String,
         #[command(flatten)]
         admin: AdminArgs,
@@ -50,7 +50,7 @@ pub(super) enum ClusterCommand {
     TransferLeader {
         /// Shard number. Shard 0 holds the cluster metadata
         shard: u32,
-        /// ID of the new leader, which must be a voter in the shard
+        /// ID of the node to make leader. It must be a voting replica of the shard
         node: u64,
         #[command(flatten)]
         admin: AdminArgs,
@@ -59,26 +59,28 @@ pub(super) enum ClusterCommand {
     ///
     /// Every node must support the version. Afterward, nodes cannot be rolled back to a build that does not support it.
     Upgrade {
-        /// Log format version to enable. Defaults to the newest version that the node at `--admin` supports
+        /// Log format version to enable. Defaults to the newest version supported by the node that receives the request
         #[arg(long, value_name = "VERSION")]
         to: Option<u16>,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Drain the node at `--admin`, so that it gives up its leaderships and stops serving clients
+    /// Prepare a node for shutdown. The node that receives the request transfers leadership of its shards to other
+    /// nodes and stops serving clients
     Drain {
         #[command(flatten)]
         admin: AdminArgs,
     },
     /// Recover from a permanent loss of quorum by turning a surviving node into a new single-node cluster.
     ///
-    /// Stop the node first. Writes that only the lost nodes had are lost. Afterward, add new nodes with
+    /// Stop the node first. Any writes that were not replicated to this node are lost. Afterward, add new nodes with
     /// `kaiwa cluster add-node`.
     Recover {
         /// Configuration file of the surviving node
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Perform the recovery. Without this flag, the command only reports the node's log indexes
+        /// Perform the recovery even though recent writes may be lost. Without this flag, the command only reports the
+        /// node's log indexes
         #[arg(long)]
         accept_data_loss: bool,
     },
@@ -105,8 +107,8 @@ pub(super) struct InitArgs {
     /// ID and cluster address of a node, such as `1=10.0.0.1:7000` or `1=kaiwa-1.example:7000`. Repeat for each node
     #[arg(long = "node", value_name = "ID=HOST:PORT", required = true)]
     nodes: Vec<String>,
-    /// Number of tenant shards, which cannot be changed later. Defaults to `cluster.shard_count` of the node at
-    /// `--admin`
+    /// Number of shards for tenant data, which cannot be changed later. Defaults to the `cluster.shard_count` setting
+    /// of the node that receives the request
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     shards: Option<u32>,
     #[command(flatten)]

@@ -92,8 +92,8 @@ async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<Ag
         .ok_or_else(|| CliError::Usage(format!("the tenant has no agent named {wanted:?}")))
 }
 
-/// Formats a routing explanation as text. If the response has no explanatory sentences, the text shows its summary, the
-/// queue position and the filters that excluded agents.
+/// Formats a routing explanation as text, using the server's `sentences` if there are any. Otherwise, it lists the
+/// summary, the queue position and the filters that excluded agents.
 ///
 /// Set `about_one` if the explanation concerns a single agent. The number of agents that each filter excluded is then
 /// omitted.

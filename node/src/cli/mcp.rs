@@ -102,7 +102,7 @@ pub(super) struct McpArgs {
     /// Name of the environment variable that contains an agent's or supervisor's token
     #[arg(long, value_name = "NAME", default_value = "KAIWA_TOKEN")]
     token_env: String,
-    /// Allow the assistant to send messages to customers. By default, it can only save drafts
+    /// Allow the AI assistant to send messages to customers. By default, it can only save drafts
     #[arg(long)]
     allow_send: bool,
 }

@@ -169,8 +169,8 @@ async fn ask(args: &TenantArgs) -> Result<TenantApi, CliError> {
     })
 }
 
-/// Checks that a policy is within the request size limit. A node rejects an oversized body without reading it, so its
-/// response could be lost.
+/// Checks that a policy is within the admin API's request size limit. The check runs locally because a node rejects an
+/// oversized request without reading it, and the client may never receive that error.
 fn fits(body: &Value) -> Result<(), CliError> {
     let bytes = body.to_string().len();
     if bytes > POLICY_MAX_BYTES {

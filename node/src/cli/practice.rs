@@ -13,7 +13,7 @@ pub(super) struct PracticeArgs {
     /// Name of the agent in training
     #[arg(value_name = "AGENT")]
     agent: String,
-    /// URL of a node's public API, which serves the agent workspace
+    /// URL of a node's public API, where the trainee opens the agent web interface
     #[arg(
         long,
         value_name = "URL",

@@ -27,11 +27,13 @@ const PAGE: usize = 500;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ReplayCommand {
-    /// Export a tenant's traffic for a period to a trace file.
+    /// Export a tenant's traffic over a period of time to a trace file for simulation.
     ///
-    /// The trace contains arrivals, wait times, handling times and agent presence. It contains no message content.
+    /// The trace contains conversation arrival times, wait times, handling times and agent presence. It contains no
+    /// message content.
     Export(ExportArgs),
-    /// Simulate a trace under its recorded policy and under other policies, and compare the results
+    /// Simulate the traffic in a trace file under its original routing policy and under other policies, and compare the
+    /// results
     Run(RunArgs),
 }
 
@@ -139,10 +141,9 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Fetches all presence changes before `until_ms` as (agent, time, presence).
+/// Fetches all agent presence changes before `until_ms`, as `(agent, time, presence)`.
 ///
-/// Changes from before the exported period are included because they determine who was online at its start. Consecutive
-/// pages overlap by one millisecond.
+/// Changes from before the exported period are included because they determine who was online when it began.
 async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(AgentId, Millis, Presence)>, CliError> {
     let mut all: Vec<(AgentId, Millis, Presence)> = Vec::new();
     let mut from_ms = 0;
@@ -208,8 +209,8 @@ fn failed(error: impl Into<anyhow::Error>) -> CliError {
     CliError::Failed(error.into())
 }
 
-/// Builds a simulation plan from the policy and any agents in a file. Queues, agents and calendars keep their IDs from
-/// the trace if their names match.
+/// Builds a simulation plan from the routing policy and agents in the tenant or policy file at `path`. Queues, agents
+/// and calendars are matched by name to those in the recorded traffic `trace`, and keep their IDs.
 fn plan(trace: &Trace, path: &Path) -> Result<Plan, CliError> {
     let text = read_file(path)?;
     let file = TenantFile::parse(&path.display().to_string(), &text, std::env::vars())?;

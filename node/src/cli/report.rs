@@ -31,7 +31,7 @@ pub(super) struct ReportArgs {
     #[arg(long, value_name = "TENANT")]
     tenant: String,
     /// Start of the period, as an RFC 3339 timestamp (`2026-11-20T09:00:00Z`) or a duration before now (`24h`). It is
-    /// rounded down to a 15-minute interval
+    /// rounded down to a multiple of 15 minutes
     #[arg(long, value_name = "WHEN", default_value = "24h")]
     from: String,
     /// End of the period, in the same format as `--from`. `0s` means now

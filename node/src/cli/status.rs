@@ -12,8 +12,8 @@ use protocol::status::{ShardBody, StatusBody, UpgradeBody};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
-    /// URL of a node's admin API. List several URLs, separated by commas, to show those nodes' replicas side by side
-    /// and compare their state digests
+    /// URL of a node's admin API. List several URLs, separated by commas, to show the nodes side by side and check that
+    /// their replicas hold the same state
     #[arg(
         long,
         value_name = "URL",
@@ -263,8 +263,8 @@ pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
     wrong.into_iter().chain(differing(bodies)).collect()
 }
 
-/// Describes the first pair of replicas that have different digests at the same log index, or returns `None` if there
-/// is no such pair.
+/// Detects diverged replicas. Returns a description of the first two replicas whose state hashes differ at the same log
+/// index, or `None` if there are none.
 pub(super) fn differing(bodies: &[StatusBody]) -> Option<String> {
     let mut seen: BTreeMap<(u32, u64), (u64, &str)> = BTreeMap::new();
     for body in bodies {

@@ -26,8 +26,8 @@ use runtime::clock;
 
 /// The number of rows to request per page of a list endpoint.
 const PAGE: usize = 500;
-/// The maximum number of resources saved per request. Each request becomes one log command, which has space for this
-/// many resources of several kilobytes each.
+/// The maximum number of configuration resources to save in one request. A request is replicated as a single
+/// size-limited command, which can hold this many resources of several kilobytes each.
 const RESOURCES_AT_ONCE: usize = 50;
 
 #[derive(Debug, Subcommand)]
@@ -229,7 +229,8 @@ async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Applies a tenant file as `kaiwa tenant load` does, without output. This is the demo's [`demo::TenantLoader`].
+/// Applies a tenant file like `kaiwa tenant load`, but prints nothing. `kaiwa demo` uses this function as its
+/// [`demo::TenantLoader`].
 pub(super) fn load_file(url: String, key: String, file: TenantFile) -> BoxFuture<'static, anyhow::Result<TenantId>> {
     let args = AdminArgs {
         admin: url,
@@ -354,8 +355,8 @@ async fn load_resources(
     Ok(())
 }
 
-/// Checks that every resource that the file's resources refer to exists in the file or in the tenant, such as the
-/// secret with a mailbox's password.
+/// Checks for dangling references between configuration resources, such as a mailbox that names a missing secret. Each
+/// referenced resource must be in the tenant file or already exist in the tenant.
 async fn references_resolved(
     admin: &Admin,
     tenant: Option<TenantId>,
@@ -433,7 +434,8 @@ async fn check_routable(
     Err(CliError::Failed(anyhow::anyhow!(what)))
 }
 
-/// Returns a hint about renaming queues with `was` if the file both adds a new queue and omits an existing one.
+/// Returns a hint if the tenant file adds a new queue and omits an existing one, which suggests an attempted rename.
+/// The hint explains how to rename a queue with the `was` key.
 fn maybe_renamed(file: &TenantFile, existing: &Existing) -> Option<String> {
     let quoted = |names: Vec<&String>| {
         names
@@ -460,9 +462,11 @@ fn names_queue(file: &TenantFile, name: &str) -> bool {
     file.queues.iter().any(|queue| queue.name == name) || file.were.queues.values().any(|was| was == name)
 }
 
-/// Copies into the policy `body` the parts of the active policy `in_force` that the file omits.
+/// Fills in the settings that the tenant file omits, by copying them from the active policy `in_force` into the request
+/// `body`.
 ///
-/// Rules are an ordered list, so the rules and the fallback are either all preserved or all replaced.
+/// Routing rules are ordered and cannot be merged. The rules and the fallback are therefore either all preserved or all
+/// replaced.
 fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
     for part in ["skills", "queues", "calendars"] {
         for (key, value) in in_force[part].as_object().into_iter().flatten() {
@@ -482,10 +486,10 @@ fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
     }
 }
 
-/// Saves the file's routing policy atomically, preserving the parts of the active policy that the file omits.
+/// Saves the tenant file's routing policy atomically, preserving any settings of the active policy that the file omits.
 ///
-/// The request skips the node's checks with `force=true`, because the file's agents are saved only afterward. The
-/// linter has already checked the policy and the agents together.
+/// The request uses `force=true` to skip server-side validation, which could fail because the file's agents have not
+/// been saved yet. The linter has already checked the policy and the agents together.
 async fn load_policy(
     admin: &Admin,
     (tenant, there): (TenantId, bool),
@@ -522,7 +526,8 @@ fn within(what: &str, error: CliError) -> CliError {
     }
 }
 
-/// Returns the PUT requests that save a plan's agents, keys and SSO settings, as (path, body, description).
+/// Returns the PUT requests that save the agents, signing keys and SSO settings from a tenant file, as
+/// `(path, body, description)`.
 fn calls(tenant: TenantId, plan: &Plan) -> Vec<(String, Value, String)> {
     let base = format!("/v1/admin/tenants/{tenant}");
     let mut calls: Vec<(String, Value, String)> = Vec::new();

@@ -128,7 +128,8 @@ pub fn supervisor() -> String {
     token(OWN_TENANT, Role::Supervisor, "sue")
 }
 
-/// A serialized routing state and a copy of the key-value store, as saved by [`InMemoryBackend::save_state`].
+/// A snapshot of the test backend: its serialized routing state and a copy of its key-value store. Created by
+/// [`InMemoryBackend::save_state`].
 pub type StoredState = (Vec<u8>, Rows);
 
 /// The contents of the in-memory key-value store, keyed by table number and key.
@@ -140,13 +141,15 @@ pub struct InMemoryBackend {
     pub state: SharedState,
     rows: InMemoryRowStore,
     directory: Mutex<ClusterMetadata>,
-    /// Signing keys that this node receives only at its next metadata refresh.
+    /// Token signing keys that are hidden to simulate stale cluster metadata. The next metadata refresh makes them
+    /// visible again.
     known_elsewhere: Mutex<BTreeMap<String, (TenantId, TenantKey)>>,
     /// An error to inject. While it is set, commands, queries and metadata refreshes fail with it.
     pub fails_with: Mutex<Option<EngineError>>,
-    /// Whether to simulate the loss of the leader after the next command, so that later requests fail with `NoLeader`.
+    /// Set this to simulate losing the Raft leader right after the next command. Later requests then fail with
+    /// `NoLeader`.
     pub last_command: AtomicBool,
-    /// The base of the simulated clock, in milliseconds. Each command is timestamped with this value plus its log
+    /// The start time of the simulated clock, in milliseconds. Each command's timestamp is this value plus its log
     /// index.
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
@@ -196,7 +199,7 @@ impl InMemoryBackend {
         *self.rows.0.lock() = rows.clone();
     }
 
-    /// Hides all signing keys until the next metadata refresh, as on a node that has just started.
+    /// Simulates a node with stale cluster metadata by hiding all token signing keys until the next metadata refresh.
     pub fn forget_keys(&self) {
         *self.known_elsewhere.lock() = std::mem::take(&mut self.directory.lock().keys);
     }
@@ -662,7 +665,8 @@ impl TestNode {
         self.run(tenant, Command::PutRules { rules, fallback });
     }
 
-    /// Applies a command directly, bypassing the API as an actor or the queue manager would.
+    /// Applies a command directly to the routing state, bypassing the HTTP API. Use this to simulate the node's
+    /// internal components, such as the queue manager.
     ///
     /// # Panics
     /// Panics if the command is rejected.
@@ -671,7 +675,8 @@ impl TestNode {
         self.node.apply(tenant, None, command).unwrap()
     }
 
-    /// Offers a conversation of [`OWN_TENANT`] to an agent, as the queue manager would, and returns the offer's epoch.
+    /// Offers a conversation of [`OWN_TENANT`] to an agent, as the router would. Returns the assignment epoch, which
+    /// the agent needs to accept the offer.
     #[track_caller]
     pub fn offer(&self, conversation: &str, agent: AgentId) -> Epoch {
         let offer = Command::Offer {
@@ -692,7 +697,7 @@ impl TestNode {
     }
 
     /// Starts a web chat for the customer `ann` and assigns it to the agent `aiko`. Returns the conversation's ID and
-    /// epoch.
+    /// its assignment epoch, which the agent's requests must include.
     pub async fn assigned_conversation(&self) -> (String, u64) {
         let id = self.waiting_conversation().await;
         self.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();

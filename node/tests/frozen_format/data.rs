@@ -1,5 +1,5 @@
-//! Describes what a node stores or sends besides commands: rows, replies, the metadata shard's snapshot, and peer
-//! frames.
+//! Describes the format of all stored and transmitted data other than commands, so that tests can detect changes. This
+//! covers database rows, replies, metadata snapshots and messages between nodes.
 
 use std::collections::BTreeSet;
 

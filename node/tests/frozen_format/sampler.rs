@@ -1,6 +1,7 @@
-//! A serde deserializer that invents values and records the shape of their types.
+//! A serde deserializer that generates sample values and records the schema of their types.
 //!
-//! The types' own `Deserialize` implementations drive it, so it reaches every variant and field without a list to maintain.
+//! It is driven by each type's `Deserialize` implementation, so it finds every variant and field without a manually
+//! maintained list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visit
 /// Descriptions of types, variants and fields by name, such as `Body.text` → `string`.
 pub(super) type Schema = BTreeMap<String, String>;
 
-/// A generated sample value, with a record of which of its parts are new, meaning absent from the frozen schema.
+/// A generated sample value, along with which of its variants and fields were added after the schema was frozen.
 pub(super) struct Sample<T> {
     pub value: T,
     /// Whether the value contains an enum variant that the frozen schema lacks. Variants inside newly added fields do
@@ -23,10 +24,11 @@ pub(super) struct Sample<T> {
     pub frozen_fields: Vec<&'static str>,
 }
 
-/// Generates sample values of `T` that cover every variant, and every field that the `frozen` schema lacks, in every
-/// position where they can occur. Also returns the current schema of the parts of `T` that `frozen` covers.
+/// Generates sample values of `T` for format compatibility checks. The samples cover every enum variant and every newly
+/// added field, in each position where it can occur. All booleans in them equal `flag`.
 ///
-/// If `frozen` is `None`, the schema covers all of `T`. All booleans in the samples equal `flag`.
+/// Also returns the current schema of `T`, limited to the items that appear in the `frozen` schema. If `frozen` is
+/// `None`, the schema is complete.
 pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) -> (Schema, Vec<Sample<T>>) {
     let mut walk = Walk {
         frozen,
@@ -67,8 +69,8 @@ pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) 
     (walk.schema, samples)
 }
 
-/// The choices that produce one sample, by path within the value: the index of an enum variant, or 1 to set a newly
-/// added field. The default is 0.
+/// The choices that define one sample value, keyed by path within the value. For an enum, the choice is a variant
+/// index. For a newly added field, 1 includes it and 0 omits it. Unlisted paths default to 0.
 type Plan = BTreeMap<String, usize>;
 
 #[derive(Default)]
@@ -78,7 +80,7 @@ struct Walk<'a> {
     schema: Schema,
     plans: Vec<Plan>,
     explored: BTreeSet<String>,
-    /// Paths whose values are requested in their binary form.
+    /// The paths of ID values that failed to parse from a generated string. These are generated in binary form instead.
     binary: BTreeSet<String>,
     last_string: Option<String>,
     plan: Plan,
@@ -92,7 +94,8 @@ impl Walk<'_> {
         self.frozen.is_none_or(|frozen| frozen.contains_key(name))
     }
 
-    /// Returns the planned choice at `path`. The first visit schedules a sample for each other choice.
+    /// Returns which of the `choices` alternatives, such as enum variants, the current sample uses at `path`. On the
+    /// first visit to `path`, also schedules one more sample for each other alternative.
     fn choose(&mut self, path: &str, choices: usize) -> usize {
         // A variant that contains its own enum, such as `Presence::Disconnected`, is explored one level deep.
         let steps: Vec<&str> = path.rsplit('.').take(4).collect();
@@ -108,14 +111,14 @@ impl Walk<'_> {
     }
 }
 
-/// One position in the value under construction.
+/// A deserializer that generates one component of a sample value, such as a field or a list element.
 struct Node<'w, 'a> {
     walk: &'w mut Walk<'a>,
-    /// The position relative to the root.
+    /// The dot-separated path from the root of the sample value to this component.
     path: String,
-    /// The position relative to the nearest named type. It is the key in the schema.
+    /// The path from the nearest enclosing named type, such as `Body.text`. It is this component's key in the schema.
     name: String,
-    /// Whether the position is inside a variant or field that is not frozen.
+    /// Whether this component is inside a variant or field that was added after the schema was frozen.
     is_new: bool,
 }
 
@@ -126,7 +129,8 @@ impl<'a> Node<'_, 'a> {
         }
     }
 
-    /// Records that this position holds a named type, and continues under that name.
+    /// Records in the schema that this component has the type `name`. The schema keys of nested components then start
+    /// with `name`.
     fn enter(mut self, name: &str) -> Self {
         self.record(name);
         self.name = name.to_owned();
@@ -151,8 +155,8 @@ impl<'a> Node<'_, 'a> {
         visitor.visit_seq(Items(self, 0..length))
     }
 
-    /// Passes a struct's frozen fields to `visitor`, as stored JSON would, plus the newly added field that the current
-    /// sample sets.
+    /// Generates a struct by passing its fields to `visitor`. To mimic previously stored JSON, fields added after the
+    /// schema was frozen are omitted unless the current sample selects them.
     fn fields<'de, V: Visitor<'de>>(mut self, all: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
         let (mut frozen, mut offered) = (Vec::new(), Vec::new());
         for &field in all {
@@ -320,7 +324,8 @@ impl<'de> de::MapAccess<'de> for Items<'_, '_> {
     }
 }
 
-/// The remaining fields of a struct in reverse order, each with whether it is new.
+/// The struct fields that remain to be generated, in reverse order. Each name is paired with whether the field was
+/// added after the schema was frozen.
 struct Fields<'w, 'a>(Node<'w, 'a>, Vec<(&'static str, bool)>);
 
 impl<'de> de::MapAccess<'de> for Fields<'_, '_> {

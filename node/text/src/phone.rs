@@ -1,7 +1,8 @@
-//! Normalizes phone numbers to E.164, so that every spelling of a number identifies the same customer.
+//! Normalizes phone numbers to E.164, so that different ways of writing a number identify the same customer.
 //!
-//! The numbering plans come from libphonenumber. They are loaded on first use. They only choose between possible readings of a
-//! number and never reject one, because carriers assign new ranges before the metadata lists them.
+//! The numbering plans come from libphonenumber and are loaded on first use. They are used to resolve ambiguous input.
+//! A number is not rejected just for being in an unlisted range, because carriers assign new ranges before
+//! libphonenumber lists them.
 
 use std::str::FromStr;
 
@@ -13,9 +14,10 @@ const SUBSCRIBER_DIGITS_MIN: usize = 7;
 /// The katakana long vowel mark, which Japanese input methods produce for the hyphen key.
 const LONG_VOWEL_MARK: char = 'ー';
 
-/// The country that is assumed for numbers without a country calling code.
+/// The default country for phone numbers that have no country calling code.
 ///
-/// Parses from an ISO 3166-1 code (`"JP"`) or a calling code (`"81"`). A shared calling code means its main country.
+/// It can be parsed from an ISO 3166-1 code (`"JP"`) or a calling code (`"81"`). A calling code that several countries
+/// share selects the main one, such as the United States for `"1"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Country {
     region: Region,
@@ -48,10 +50,11 @@ pub fn normalize_address(address: String, country: Country) -> String {
     to_e164(&address, country).unwrap_or(address)
 }
 
-/// Returns `input` as `+` and ASCII digits. A number without a `+` is read as it would be dialed in `country`.
+/// Converts a phone number to E.164 format: a `+` followed by ASCII digits. A number without a `+` is interpreted as if
+/// dialed in `country`.
 ///
-/// Returns `None` for short codes, extensions, alphanumeric senders and other IDs that are not phone numbers. A `Some` does not mean
-/// that the number is assigned or valid.
+/// Returns `None` for short codes, extensions, alphanumeric sender IDs and other input that is not a phone number. A
+/// successful conversion does not mean that the number is assigned or valid.
 pub fn to_e164(input: &str, country: Country) -> Option<String> {
     // libphonenumber would turn letters into keypad digits and drop extensions, which merges different senders.
     let is_foreign = |c: char| (c.is_alphabetic() && c != LONG_VOWEL_MARK) || "*#,;@".contains(c);

@@ -8,7 +8,8 @@ const GSM7_BASIC: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆ�
 /// The GSM 7-bit extension table. Each of these characters takes two septets.
 const GSM7_EXTENDED: &str = "^{}\\[~]|€\u{c}";
 
-/// The highest segment count that fits in the header of a concatenated SMS, whose bytes are limited to ASCII here.
+/// The maximum number of segments in a multipart SMS. The limit is 127 instead of 255 because this module stores the
+/// segment header as an ASCII string.
 pub const PARTS_MAX: usize = 127;
 
 /// One segment of an SMS message.

@@ -14,8 +14,8 @@ const OUTPUT_MAX_BYTES: usize = 32 << 10;
 /// The work budget that bounds the time and memory of one rendering. Each instruction, and each 64 bytes of data, costs
 /// one unit.
 const FUEL: u64 = 5_000;
-/// The maximum number of tokens in one template tag. The compiler recurses over chains of operators and of `elif`s, so
-/// this limit and `STATEMENTS_MAX` keep it from overflowing the stack.
+/// The maximum number of tokens in one template tag. Together with `STATEMENTS_MAX`, it prevents a stack overflow in
+/// the template compiler, which recurses on chained operators and `elif` branches.
 const TAG_TOKENS_MAX: usize = 64;
 const STATEMENTS_MAX: usize = 64;
 
@@ -41,10 +41,11 @@ pub enum TemplateError {
     /// The template has a syntax error, uses an unsupported feature, or applies an operator to the wrong type.
     #[error("invalid template: {0}")]
     Invalid(String),
-    /// The template used a missing value. Holds the names of all of its variables that have no value.
+    /// A variable that the template requires has no value. Contains the names of all template variables without a
+    /// value.
     #[error("the template has no value for `{}`: supply one, or use the `default` filter", .0.join("`, `"))]
     MissingValue(Vec<String>),
-    /// Rendering exceeded the limit on output or on work.
+    /// Rendering exceeded the output size limit or the computation limit.
     #[error("the template produces too much text")]
     TooLarge,
     /// The rendered text is blank.
@@ -110,19 +111,19 @@ impl<'a> Template<'a> {
         Ok(Self { source, variables })
     }
 
-    /// Returns whether the template refers to the value with this name.
+    /// Returns whether the template refers to the variable `name`.
     pub fn uses(&self, name: &str) -> bool {
         self.variables.contains(&variable_name(name))
     }
 
-    /// Renders the template with the members of the JSON object `values`.
+    /// Renders the template, using the members of the JSON object `values` as variables.
     ///
-    /// Strings, numbers and booleans are values. Anything else, and the empty string, counts as missing. A name that is not an
-    /// identifier is available with underscores: `first name` is `first_name`.
+    /// Only non-empty strings, numbers and booleans are usable. Any other value is treated as missing. Keys that are
+    /// not valid identifiers are converted with underscores, so `first name` becomes `first_name`.
     ///
     /// # Errors
-    /// Returns [`TemplateError::MissingValue`] if a missing value is used other than by `default` or as a condition. Also fails
-    /// if the result is blank or too large.
+    /// Returns [`TemplateError::MissingValue`] if the template uses a missing value, except in a condition or with the
+    /// `default` filter. Also fails if the result is blank or too large.
     pub fn render(&self, values: &serde_json::Value) -> Result<String, TemplateError> {
         let context = context(values);
         let missing = self.variables.iter().filter(|name| !context.contains_key(*name));
@@ -196,7 +197,8 @@ fn variable_name(name: &str) -> String {
     name.replace(|c: char| !c.is_alphanumeric(), "_")
 }
 
-/// Runs the checks that must come before compilation, or that need the literal text.
+/// Checks a template's tokens before it is compiled. Rejects unsupported syntax, single-brace placeholders in literal
+/// text, and templates with too many statements or tokens.
 fn check_tokens(source: &str) -> Result<(), TemplateError> {
     let (mut tag_tokens, mut statements, mut starts_statement) = (0, 0, false);
     let mut allow_list = TokenAllowList::default();
@@ -222,10 +224,11 @@ fn check_tokens(source: &str) -> Result<(), TemplateError> {
     Ok(())
 }
 
-/// Accepts only syntax whose cost is proportional to the size of the template and its values.
+/// A token validator that rejects template syntax that could use excessive time or memory.
 ///
-/// Fuel cannot enforce this, because the compiler evaluates constant expressions without it. Besides the repetition operator,
-/// this excludes collections as general values: converting one to a string escapes its items, which can double their length.
+/// The engine's fuel limit is not enough, because it does not apply to constant expressions evaluated at compile time.
+/// The repetition operator `*` is rejected, and lists are allowed only after `in`. Converting a list to a string
+/// escapes its items, which can double their length each time.
 #[derive(Default)]
 struct TokenAllowList<'a> {
     /// The previous token, if it was an identifier.

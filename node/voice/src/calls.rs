@@ -1,10 +1,10 @@
 //! Call control for phone calls.
 //!
-//! The bridge (`kaiwa bridge`) holds the call legs, and the cluster makes all decisions. The bridge reports the state
-//! of a call's legs to any node. That node commits the resulting commands and responds with a plan, which describes the
-//! legs that should exist.
+//! The SIP bridge (`kaiwa bridge`) manages each call's legs, which are its connections to the caller and to agents. The
+//! cluster makes all decisions. The bridge reports the state of the legs to any node. That node commits the resulting
+//! commands and responds with a plan, which describes the legs that should exist.
 //!
-//! Nodes hold no call sessions, so a node failure causes a retried request and does not interrupt audio.
+//! Nodes keep no call sessions. If a node fails, the bridge retries its request and audio is not interrupted.
 
 pub(crate) mod recording;
 
@@ -32,18 +32,19 @@ use text::phone;
 
 /// The channel name of phone calls in routing rules, capacities and reports.
 const CHANNEL: &str = "voice";
-/// The attribute that holds the caller's number on a conversation, and the phone's name or extension on an agent.
+/// The name of the `phone` attribute. On a conversation, it holds the caller's number. On an agent, it holds the name
+/// or extension of their phone.
 pub(crate) const PHONE: &str = "phone";
 /// The conversation attribute that holds the dialed number.
 pub(crate) const DIALED: &str = "dialed";
-/// The conversation attribute that puts a call on hold. Its value identifies the current assignment (its epoch), so a
-/// transfer ends the hold.
+/// The conversation attribute that puts a call on hold. The hold applies only while the value equals the current
+/// assignment epoch, so transferring the call ends the hold.
 const ON_HOLD: &str = "staff.on_hold";
-/// How long a call that an agent transferred with their phone is reserved for the target agent, in milliseconds.
+/// How long a call waits for the target agent after a transfer made from a phone, in milliseconds.
 const TRANSFER_WAIT_MS: u64 = 15_000;
 /// The delay before retrying a callback that the phone network could not connect, in milliseconds.
 const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
-/// The transcript message that records that the agent and caller were connected. It is a symbol, so it needs no
+/// The text added to the transcript when an agent and the caller are connected. It is a symbol so that it needs no
 /// translation.
 const ANSWERED: &str = "☎";
 
@@ -121,8 +122,8 @@ impl AuthenticatedLine {
         string_attribute(view, TELEPHONE_LINE) == Some(&self.name)
     }
 
-    /// Returns a call on this line. Any other conversation is reported as unknown, because the line's secret does not
-    /// grant access to it.
+    /// Returns the conversation if it is a call on this voice line. Any other conversation is reported as unknown,
+    /// because the line's secret does not grant access to it.
     pub(crate) async fn call(&self, conversation: ConversationId) -> Result<ConversationView, Problem> {
         let view = self.state.view(self.tenant, conversation).await?;
         self.has(&view)
@@ -130,7 +131,8 @@ impl AuthenticatedLine {
             .ok_or_else(Problem::no_such_conversation)
     }
 
-    /// Commits the commands that follow from a bridge's report, and returns the call's new plan.
+    /// Updates a call's conversation to match the state reported by the SIP bridge. Returns the plan, which tells the
+    /// bridge who should now be connected.
     pub(crate) async fn report(&self, report: &CallReport) -> Result<CallPlan, Problem> {
         let found = async {
             match report.conversation {
@@ -203,8 +205,8 @@ impl AuthenticatedLine {
         })
     }
 
-    /// Commits a command and ignores a rejection. A rejection means that another change to the call came first, which
-    /// the bridge learns from the response to its report.
+    /// Submits a command and ignores a rejection. A rejection means that a concurrent change to the call took effect
+    /// first. The SIP bridge learns of that change from the returned call plan.
     async fn try_to(&self, key: Option<IdempotencyKey>, command: Command) -> Result<(), Problem> {
         match self.state.backend.command(self.tenant, key, command).await {
             Ok(_) | Err(EngineError::Rejected(_)) => Ok(()),
@@ -286,10 +288,11 @@ impl AuthenticatedLine {
         }
     }
 
-    /// Records in the transcript that the assigned agent and the caller are connected. Returns the epoch (sequence
-    /// number) of the last assignment that was answered, if any.
+    /// Adds a transcript entry when the assigned agent and the caller become connected. Returns the epoch of the most
+    /// recent assignment in which they were connected, if any.
     ///
-    /// An assignment alone is not an answer, because a phone may ring unanswered, especially during a callback.
+    /// Being assigned does not imply being connected, because a phone may ring unanswered, especially during a
+    /// callback.
     async fn note_answer(&self, view: &ConversationView, report: &CallReport) -> Result<Option<u64>, Problem> {
         let (conversation, epoch) = (view.conversation, view.epoch);
         let is_due = view.phase == Phase::Assigned && report.caller == LegState::Up && report.answered != Some(epoch.0);
@@ -343,7 +346,8 @@ fn close(view: &ConversationView, by: Author) -> Command {
     }
 }
 
-/// Returns the command, if any, that follows from the state of the caller's leg.
+/// Translates the reported state of the caller's connection into a command, such as closing the conversation after a
+/// hang-up. Returns `None` if nothing needs to change.
 fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str>) -> Option<Command> {
     let (conversation, stage) = (view.conversation, stage(view));
     let is_away = report.caller == LegState::Absent || stage == CallStage::Release;
@@ -389,8 +393,11 @@ fn transfer(view: &ConversationView, leg: &LegReport, target: TransferTarget) ->
     })
 }
 
-/// Returns the command, if any, that follows from the state of an agent's leg. The call ends only if the assignee hangs
-/// up while talking to the caller with no colleague invited or participating.
+/// Translates the reported state of an agent's connection into a command, such as accepting the offer when they pick
+/// up. Returns `None` if nothing needs to change.
+///
+/// The call ends only if the assigned agent hangs up while talking to the caller, and no colleague is invited or
+/// participating.
 fn of_agent(view: &ConversationView, report: &CallReport, leg: &LegReport) -> Option<Command> {
     let (conversation, agent, epoch) = (view.conversation, leg.agent, view.epoch);
     Some(match (role_of(view, leg)?, leg.state) {

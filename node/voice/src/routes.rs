@@ -1,5 +1,5 @@
-//! The routes that a voice line's bridge calls. The bridge authenticates with the line's secret as a bearer token. See
-//! [`crate::calls`].
+//! The HTTP routes that the SIP bridge (`kaiwa bridge`) uses to report calls and upload recordings. The bridge
+//! authenticates with its voice line's secret as a bearer token. See [`crate::calls`].
 
 use std::time::Duration;
 
@@ -29,12 +29,12 @@ use crate::calls::{AuthenticatedLine, DIALED, PHONE, change_marker, string_attri
 
 /// The longest time that a long poll waits for a call to change.
 const WAIT_MAX: Duration = Duration::from_secs(4);
-/// The interval at which a long poll checks this node's replica.
+/// How often a long-polling request checks the local replica for changes to a call.
 const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The interval at which a long poll queries the leader, if this node has no replica.
+/// How often a long-polling request asks the shard's leader for changes to a call, if this node has no local replica.
 const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the routes that a voice line's bridge calls.
+/// Returns the HTTP routes that the SIP bridge uses to report calls, wait for changes and upload recordings.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(report, open))
@@ -129,7 +129,7 @@ pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
     }
 }
 
-/// The call to watch, and the version of its plan that the bridge already has.
+/// The query parameters for waiting until the desired state (plan) of a call changes.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -137,7 +137,8 @@ pub struct PlanChangesParams {
     /// The ID of the call's conversation.
     #[param(value_type = String)]
     pub conversation: ConversationId,
-    /// The `mark` value of the last plan that the bridge received.
+    /// The `mark` (version identifier) from the last call plan that the bridge received. The request waits until it
+    /// changes.
     pub mark: String,
 }
 

@@ -51,12 +51,13 @@ pub struct IceServer {
 /// The configuration that a browser needs to join a call.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CallSetup {
-    /// The STUN and TURN servers from all of the tenant's `webrtc` resources. Empty if the caller cannot join a call.
+    /// The STUN and TURN servers from all of the tenant's `webrtc` resources. Empty if the requesting user cannot join
+    /// a call.
     pub ice_servers: Vec<IceServer>,
     /// Whether all media must be relayed through a TURN server.
     pub relay_only: bool,
-    /// Whether the conversation is a phone call that the calling agent takes in the browser, because they have no phone
-    /// configured.
+    /// Whether the requesting agent should take this phone call with the browser softphone. This applies to agents in
+    /// the call who have no phone configured.
     pub softphone: bool,
 }
 

@@ -27,7 +27,7 @@ use flate2::read::GzEncoder;
 use rust_embed::RustEmbed;
 
 /// The Content Security Policy template. It forbids inline scripts and styles, framing and form submission. Pages may
-/// connect only to the cluster's nodes, because they display what they receive as messages from real people.
+/// connect only to the cluster's nodes, so that another server cannot feed them forged chat messages.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:<nodes>; \
                       connect-src 'self'<sockets><nodes>; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -35,7 +35,8 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The path of the admin page. The public listener does not serve it, so that users do not enter an API key there.
+/// The URL path of the admin console. Only the admin port serves it, so that users never enter an admin API key on the
+/// public port.
 const ADMIN: &str = "/admin";
 
 #[derive(RustEmbed)]
@@ -156,7 +157,8 @@ fn policy(host: Option<&HeaderValue>, nodes: &[String]) -> HeaderValue {
     HeaderValue::from_str(&policy).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }
 
-/// Reads an asset from the directory `KAIWA_PAGES_DIR`, so that an edit needs no rebuild. Only debug builds do this.
+/// Reads an asset from the directory named by `KAIWA_PAGES_DIR`, which lets developers edit pages without rebuilding.
+/// Always returns `None` in release builds.
 fn read_from_checkout(asset: &Asset) -> Option<String> {
     let directory = std::env::var_os("KAIWA_PAGES_DIR").filter(|_| cfg!(debug_assertions))?;
     std::fs::read_to_string(Path::new(&directory).join(&asset.file)).ok()

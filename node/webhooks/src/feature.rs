@@ -1,4 +1,4 @@
-//! Registers this crate's state, routes and sink with a node.
+//! Registers webhook delivery with a node, including its admin routes and its event cache.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::pages::FeedCaches;
 use crate::{WebhookSink, routes};
 
-/// The node feature that delivers webhooks. It also installs the feed cache that outbound channels use.
+/// The feature that adds webhook delivery to a node. It also provides the event cache that messaging channels use to
+/// send outbound messages.
 pub struct WebhooksFeature;
 
 impl Feature for WebhooksFeature {

@@ -77,13 +77,15 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between updates of the lag metric while events are undelivered.
 const LAG_REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// The number of consecutive failed attempts after which an outage is logged, a few seconds after it began.
+/// The number of consecutive failed delivery attempts before the receiver is logged as unavailable. Shorter outages are
+/// not logged.
 const OUTAGE_LOG_ATTEMPT: u32 = 3;
-/// How long a chat message is tracked in case its customer leaves without reading it, in milliseconds.
+/// How long to keep watching a new chat message, in milliseconds. If the customer leaves within this time without
+/// reading it, the message is forwarded to them on an outbound channel.
 const DEPARTURE_WINDOW_MS: Millis = 15_000;
 /// The minimum interval between checks for customers who have left a chat with unread messages.
 const DEPARTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of recent chat messages that are tracked in case their customers leave without reading them.
+/// The maximum number of recent chat messages kept for forwarding to customers who leave the chat without reading them.
 const RECENT_MESSAGES_MAX: usize = 10_000;
 
 /// An event from a tenant's feed, serialized for delivery to a webhook or channel.
@@ -135,7 +137,8 @@ pub trait Destination: Send + Sync {
     /// Returns whether `event` should be sent to this destination.
     fn wants(&self, event: &OutboundEvent) -> bool;
 
-    /// Returns whether a chat message should be sent to this destination if its customer leaves without reading it.
+    /// Returns whether this destination should forward the chat message if the customer leaves the chat without reading
+    /// it.
     fn wants_if_customer_leaves(&self, _event: &OutboundEvent) -> bool {
         false
     }
@@ -147,15 +150,16 @@ pub trait Destination: Send + Sync {
 
     /// Makes one attempt to deliver `event`.
     ///
-    /// `may_have_left` is `true` if the outcome of an earlier attempt is unknown. A destination that is not idempotent
-    /// must then record a final status for the event without sending it.
+    /// `may_have_left` is `true` if the event may already have been sent, for example just before a failover. If
+    /// duplicates are unsafe for this destination, it must then record a final delivery status instead of sending the
+    /// event.
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome;
 }
 
-/// The event sink that delivers webhooks. It bypasses conversation actors, because some events belong to no
-/// conversation.
+/// The event consumer that delivers a tenant's events to its webhooks. It reads the event feed directly instead of
+/// going through conversation actors, because some events belong to no conversation.
 pub struct WebhookSink {
-    /// The feed cache, shared with outbound channels.
+    /// Each tenant's cache of recent events, which is shared with outbound messaging channels.
     pub pages: Arc<PerTenant<FeedCache>>,
 }
 
@@ -208,8 +212,8 @@ impl Destination for WebhookDestination {
     }
 }
 
-/// Recent chat messages that are sent to the destination only if their customer leaves without reading them. The list
-/// is lost in a failover, but the messages remain in the chat.
+/// Recent chat messages that are held for forwarding in case the customer leaves the chat without reading them. The
+/// list is kept only in memory. After a failover, these messages are not forwarded but remain in the transcript.
 #[derive(Default)]
 struct RecentMessages {
     events: VecDeque<Arc<OutboundEvent>>,
@@ -240,7 +244,8 @@ impl RecentMessages {
         wanted
     }
 
-    /// Removes and returns the tracked messages in the same conversation as `event`, which must be sent before it.
+    /// Removes and returns the held chat messages that belong to the same conversation as `event`. The caller must send
+    /// them before `event` to preserve their order.
     fn before(&mut self, event: &OutboundEvent) -> VecDeque<Arc<OutboundEvent>> {
         let (same, others) = self.events.drain(..).partition(|other| other.subject == event.subject);
         self.events = others;
@@ -248,7 +253,8 @@ impl RecentMessages {
     }
 }
 
-/// Sends the tenant's event feed to `destination`, in order per subject, until the subscription stops.
+/// Delivers the tenant's events to `destination` until the subscription stops. Events with the same subject, such as a
+/// conversation, are sent in order.
 ///
 /// # Errors
 ///
@@ -296,7 +302,8 @@ async fn attempt(destination: &dyn Destination, event: Arc<OutboundEvent>) -> (u
     (event.number, destination.send(event, false).await)
 }
 
-/// One run of the delivery loop. A new run starts whenever another writer changes the checkpoint.
+/// The state of the loop that delivers events to one destination. It is rebuilt from the stored checkpoint whenever
+/// something else, such as a replay request, changes that checkpoint.
 struct DeliveryLoop<'a> {
     subscription: &'a mut Subscription,
     pages: &'a FeedCache,
@@ -310,7 +317,8 @@ struct DeliveryLoop<'a> {
 }
 
 impl DeliveryLoop<'_> {
-    /// Loads the events that the checkpoint lists as undelivered, and finalizes those that must not be sent again.
+    /// Requeues the events that the stored checkpoint lists as undelivered. If an event may already have been sent and
+    /// duplicates are unsafe, the destination is asked to record a final status for it instead.
     async fn recover(&mut self) -> anyhow::Result<()> {
         let open: Vec<u64> = self.deliveries.checkpoint().open.keys().copied().collect();
         for number in open {
@@ -327,7 +335,8 @@ impl DeliveryLoop<'_> {
         Ok(())
     }
 
-    /// Delivers events until the subscription stops or another writer, such as a replay, changes the checkpoint.
+    /// Delivers events until the subscription stops or the stored checkpoint is changed externally, for example by a
+    /// replay request.
     async fn run(&mut self) -> anyhow::Result<()> {
         let mut sending = FuturesUnordered::new();
         loop {
@@ -393,7 +402,8 @@ impl DeliveryLoop<'_> {
         Ok(())
     }
 
-    /// Returns the time until the next retry, checkpoint write, lag report or departure check, if any is pending.
+    /// Returns how long the delivery loop can sleep before its next timed task, or `None` if there is none. The tasks
+    /// are retries, checkpoint writes, lag metric updates and checks for customers who have left.
     fn next_deadline(&self) -> Option<Duration> {
         let due_ms = self.deliveries.due_ms();
         let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
@@ -439,7 +449,8 @@ impl DeliveryLoop<'_> {
         }
     }
 
-    /// Commits the current progress. Fails if another writer has changed the checkpoint.
+    /// Saves the delivery progress to the replicated checkpoint. Fails if the checkpoint was changed concurrently, for
+    /// example by a replay request.
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
         let command = Command::Checkpoint {

@@ -32,15 +32,16 @@ type CachedPage = Arc<[Arc<OutboundEvent>]>;
 /// The cached pages of a tenant's event feed. They are valid only until the tenant's encryption keys change.
 #[derive(Default)]
 struct RecentPages {
-    /// The encryption keys with which the cached pages were decrypted. Every erasure or purge changes the keys with
-    /// [`Arc::make_mut`], which detaches this weak pointer. A strong pointer would keep erased keys in memory.
+    /// The encryption keys that decrypted the cached pages, used to detect a stale cache. Erasing or purging data
+    /// changes the keys with [`Arc::make_mut`], after which this pointer no longer matches. It is weak so that erased
+    /// keys do not stay in memory.
     keys: Weak<Keys>,
     pages: BTreeMap<u64, CachedPage>,
 }
 
 impl RecentPages {
-    /// Returns the cached page of events that follows event number `begin`. First clears the cache if it was filled
-    /// with encryption keys other than `keys`.
+    /// Returns the cached page of events that follows event number `begin`. If the tenant's encryption `keys` have
+    /// changed, the cache is cleared first because it may contain erased data.
     fn get(&mut self, keys: &Weak<Keys>, begin: u64) -> Option<CachedPage> {
         if !self.keys.ptr_eq(keys) {
             self.keys = Weak::clone(keys);
@@ -49,8 +50,8 @@ impl RecentPages {
         self.pages.get(&begin).cloned()
     }
 
-    /// Caches a page of events, unless the cache has switched to encryption keys other than `keys` since the page was
-    /// read.
+    /// Caches a page of events that was decrypted with `keys`. The page is discarded if those keys are out of date,
+    /// because it may contain erased data.
     fn insert(&mut self, keys: &Weak<Keys>, begin: u64, page: CachedPage) {
         if self.keys.ptr_eq(keys) {
             self.pages.insert(begin, page);
@@ -70,8 +71,8 @@ pub struct FeedCache {
     shard: ShardId,
     feed: Feed,
     recent: Mutex<RecentPages>,
-    /// For each destination, the time of its oldest undelivered event in Unix milliseconds, and the instant at which
-    /// the destination reported that time.
+    /// The input for the delivery lag metric. Maps each destination to the timestamp of its oldest undelivered event
+    /// (Unix milliseconds) and the time of its last report.
     undelivered: Mutex<BTreeMap<ResourceId, (Millis, Instant)>>,
 }
 
@@ -117,8 +118,8 @@ impl FeedCache {
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
     }
 
-    /// Records `at_ms` as the time of a destination's oldest undelivered event. Returns the earliest such time that any
-    /// of the tenant's destinations has reported within the last `window`.
+    /// Records that the oldest undelivered event for `destination` has the timestamp `at_ms`. Returns the oldest such
+    /// timestamp across the tenant's destinations, ignoring reports older than `window`.
     pub(crate) fn oldest_undelivered(&self, destination: &ResourceId, at_ms: Millis, window: Duration) -> Millis {
         let mut all = self.undelivered.lock();
         all.retain(|_, (_, reported)| reported.elapsed() < window);
@@ -126,7 +127,8 @@ impl FeedCache {
         all.values().fold(at_ms, |oldest, (at_ms, _)| oldest.min(*at_ms))
     }
 
-    /// Returns the contents of a file, or `None` if it is missing, unfinished or in the object store.
+    /// Returns the contents of an uploaded file from the local replica. Returns `None` if the file does not exist, its
+    /// upload is incomplete, or it is kept in an external object store.
     ///
     /// # Errors
     ///
@@ -239,7 +241,8 @@ mod tests {
             .any(|event| String::from_utf8_lossy(&event.body).contains(text))
     }
 
-    /// Caches a message on the first page, and erases it after `later_messages` more. Asserts that the cache no longer serves it.
+    /// Asserts that erasing a conversation removes its first message from the event cache, and returns the cache.
+    /// `later_messages` more messages are posted before the erasure, which determines whether the cached page is full.
     async fn erase_cached_message(later_messages: u64) -> FeedCache {
         const TEXT: &str = "Your code is 4711.";
         let rig = TestNode::new(Vec::new()).await;

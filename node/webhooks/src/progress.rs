@@ -40,8 +40,8 @@ pub struct DeliveryFailure {
     pub answer: String,
 }
 
-/// A record of when and why delivery was abandoned, either for one event or for a whole destination. An administrator
-/// can resume delivery by requesting a replay.
+/// A record of when and why delivery was abandoned, either for one event or for an entire webhook or channel account.
+/// An administrator can resume delivery by requesting a replay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
     /// The time at which delivery was abandoned, in Unix milliseconds.
@@ -72,8 +72,8 @@ pub struct DeliveryProgress {
     /// The number of events that expired from the feed before they were read.
     #[serde(skip_serializing_if = "is_none")]
     pub missed: u64,
-    /// The numbers of undelivered events that may already have been sent. Used only for destinations that are not
-    /// idempotent.
+    /// The sequence numbers of events that may have been sent but have no recorded outcome. Tracked only for
+    /// destinations that must not receive duplicates.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub leaving: BTreeSet<u64>,
 }
@@ -160,9 +160,10 @@ impl DeliveryQueue {
         self.kept.stopped.is_none() && self.kept.open.len() < WEBHOOK_OPEN_MAX
     }
 
-    /// Queues the feed event `number` for delivery, or skips that number if `event` is `None`.
+    /// Queues `event` for delivery under its feed sequence `number`. If `event` is `None`, that number is marked as
+    /// needing no delivery.
     ///
-    /// This also reloads the undelivered events of a checkpoint after [`Self::new`].
+    /// After [`Self::new`], call this method for each event that the stored progress lists as undelivered.
     pub fn push_event(&mut self, number: u64, event: Option<Arc<OutboundEvent>>) {
         self.changed |= number > self.kept.read && event.is_some();
         self.kept.read = self.kept.read.max(number);
@@ -176,8 +177,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// Advances to `first`, the number of the oldest event that the feed retains. Unread events before it are counted
-    /// as missed.
+    /// Skips events that expired from the feed before they were read, and counts them as missed. `first` is the
+    /// sequence number of the oldest event still in the feed.
     pub fn skip_to(&mut self, first: u64) {
         if first > self.kept.read + 1 {
             self.kept.missed += first - 1 - self.kept.read;
@@ -186,8 +187,9 @@ impl DeliveryQueue {
         }
     }
 
-    /// Returns the time of the next attempt (Unix milliseconds) and the sequence number for the oldest undelivered
-    /// event of each subject, such as a conversation. Events in flight are omitted.
+    /// Returns the candidates for the next delivery, as `(next attempt time in Unix milliseconds, sequence number)`.
+    /// Each subject, such as a conversation, contributes its oldest undelivered event unless that event is already in
+    /// flight.
     fn heads(&self) -> impl Iterator<Item = (Millis, u64)> {
         let lines = self.lines.values().filter_map(|line| line.front().copied());
         let waiting = lines.filter(|number| !self.sending.contains(number));
@@ -226,8 +228,8 @@ impl DeliveryQueue {
         self.events.get(&number).cloned()
     }
 
-    /// Records in the progress that `events` are about to be sent, so that a new leader knows that their outcome is
-    /// uncertain.
+    /// Marks `events` as about to be sent. Once this is checkpointed, a leader that takes over knows that they may
+    /// already have been delivered.
     pub fn mark_in_flight(&mut self, events: &[Arc<OutboundEvent>]) {
         self.kept.leaving.extend(events.iter().map(|event| event.number));
     }
@@ -282,8 +284,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// Schedules a retry, or dead-letters the event if the retry window has passed. Events stay queued if delivery has
-    /// stopped.
+    /// Schedules a retry of a failed event, or dead-letters it if it has been failing for longer than the retry window.
+    /// While delivery is stopped, the event stays queued instead of being dead-lettered.
     fn schedule_retry(&mut self, number: u64, trouble: DeliveryFailure, now_ms: Millis) {
         let too_long = trouble.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms;
         match too_long && self.kept.stopped.is_none() {
@@ -316,8 +318,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// Dead-letters the oldest failing events while more than [`WEBHOOK_HELD_MAX`] are failing, so that they cannot
-    /// fill the queue and block other events.
+    /// Dead-letters the oldest failing events until at most [`WEBHOOK_HELD_MAX`] remain. This prevents failing events
+    /// from filling the queue and blocking others.
     fn make_room(&mut self, now_ms: Millis) {
         while self.kept.open.values().flatten().count() > WEBHOOK_HELD_MAX {
             // Skip events in flight. They may still succeed, and their outcome needs their queue entry.

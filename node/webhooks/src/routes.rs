@@ -1,4 +1,4 @@
-//! Admin routes for the delivery status and replay of webhooks and channel accounts.
+//! Admin routes that report the delivery status of webhooks and channel accounts, and replay their events.
 
 use axum::extract::State;
 use engine::executor::list_resources;
@@ -47,7 +47,8 @@ pub enum WebhookState {
     /// Delivery has stopped because the receiver returned 410 or was unavailable for three days. Request a replay to
     /// resume it.
     Stopped,
-    /// Channels only: messages are accepted and queued, but no agent handles the channel. See `warnings`.
+    /// Inbound messages are accepted and queued, but no agent is configured to handle the channel. Applies only to
+    /// channel accounts. See `warnings`.
     NoAgents,
 }
 
@@ -62,9 +63,9 @@ pub struct WebhookStatus {
     pub answer: Option<String>,
     /// The time of the next attempt, in Unix milliseconds. `null` unless `state` is `failing`.
     pub next_attempt_ms: Option<u64>,
-    /// The feed cursor up to which events have been read for delivery.
+    /// The event feed cursor of the last event that was picked up for delivery.
     pub read: String,
-    /// The number of events in the feed after `read`.
+    /// The number of events in the feed that have not yet been picked up for delivery.
     pub lag: u64,
     /// The number of events that have been read but not yet delivered.
     pub in_flight: usize,
@@ -73,7 +74,8 @@ pub struct WebhookStatus {
     pub dead_lettered: usize,
     /// The number of events that expired from the feed before they could be read for delivery.
     pub dropped: u64,
-    /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
+    /// Configuration problems that the linter found for a channel account, such as `channel_without_agents`. Omitted
+    /// for webhooks and if there are no problems.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub warnings: Vec<FindingBody>,

@@ -18,11 +18,14 @@ use testing::{AIKO, API_KEY, BERT, QUEUE, StoredState, TestNode, TestResponse, a
 use self::cast::{Line, PHASES, people, scene, unauthorized_callers};
 use super::authorization::body_for;
 
-/// Permissions for operations on a conversation (`/v1/conversations/{conversation}/…`), over REST and WebSocket.
+/// The expected permissions of each role for REST and WebSocket operations on a conversation
+/// (`/v1/conversations/{conversation}/…`). The roles are:
 ///
-/// The customer started the conversation. The owner is the agent to whom it is offered or assigned. A colleague serves
-/// its queue and sees it while it is waiting or snoozed. A guest is invited or consulting. A supervisor sees the whole
-/// tenant but has not joined.
+/// - `customer`: the customer who started the conversation.
+/// - `owner`: the agent to whom it is offered or assigned.
+/// - `colleague`: another agent in its queue, who can see it while it is waiting or snoozed.
+/// - `guest`: an agent who is invited to it or is consulting on it.
+/// - `supervisor`: a supervisor who can see all of the tenant's conversations but has not joined this one.
 const WITH_A_CONVERSATION: &str = "
 route                     frame               customer  owner  colleague  guest  supervisor
 GET                       follow              +         +      +          +      +
@@ -66,7 +69,8 @@ POST rating               rate                +         -      -          -     
 GET survey                .                   +         -      -          -      -
 ";
 
-/// Permissions for public operations that do not address a conversation. A missing token or an admin key gets 401.
+/// The expected permissions of each role for public API operations that do not target a specific conversation. Requests
+/// with no token or with an admin key get status 401.
 const WITHOUT: &str = "
 route                     frame      customer  agent  supervisor
 GET /v1/availability      .          +         -      -
@@ -137,15 +141,16 @@ const SIDEBAR_ROUTES: [&str; 4] = [
     "POST /v1/sms/segments",
 ];
 
-/// Knowledge base routes, for any token, and translation, for staff. Tested in `node/automation/src/tests/routes.rs`.
+/// The knowledge base routes, which accept any valid token, and the translation route, which is restricted to staff.
+/// Tested in `node/automation/src/tests/routes.rs`.
 const HELP: [&str; 3] = [
     "POST /v1/articles/search",
     "POST /v1/articles/votes",
     "POST /v1/translations",
 ];
 
-/// Voice routes, for call participants and for a bridge with the voice line's secret. Tested in
-/// `node/voice/src/tests/calls.rs`.
+/// The voice routes, which are restricted to call participants or to a SIP bridge that presents the voice line's
+/// secret. Tested in `node/voice/src/tests/calls.rs`.
 const OF_CALLS: [&str; 6] = [
     "GET /v1/conversations/{conversation}/call",
     "POST /v1/conversations/{conversation}/softphone",
@@ -155,7 +160,7 @@ const OF_CALLS: [&str; 6] = [
     "POST /v1/voice-lines/{tenant}/{line}/files",
 ];
 
-/// Erasure routes, for supervisors. Tested in `erasure.rs`.
+/// The routes that erase a conversation or a contact, which are restricted to supervisors. Tested in `erasure.rs`.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
     "DELETE /v1/contacts/{customer}",
@@ -164,11 +169,11 @@ const FORGETTING: [&str; 2] = [
 /// The path prefix of the routes that require an admin key and are served on the admin listener.
 const FOR_API_KEYS: &str = "/v1/admin/";
 
-/// Frames that need no permission. They manage the connection or end a subscription, and `typing` reaches only
-/// followers.
+/// The WebSocket frame types that need no permission. All but `typing` only manage the connection or end a
+/// subscription. `typing` is delivered only to clients that follow the conversation.
 const NO_RIGHT_NEEDED: [&str; 5] = ["hello", "ping", "pong", "unfollow", "typing"];
 
-/// WebRTC signaling frames, for the customer and the assignee. Tested in
+/// The WebRTC signaling frame types, which only the customer and the assigned agent may send. Tested in
 /// `node/gateway/src/websocket/tests/participants.rs`.
 const BETWEEN_BROWSERS: [&str; 1] = ["signal"];
 
@@ -353,7 +358,8 @@ async fn by_frame(line: &mut Line, kind: &str, conversation: &str, epoch: Option
 
 const MISSING: &str = "conv_00000000000000000000000000000099";
 
-/// The context in which one caller attempts operations on a conversation in one phase.
+/// A fixture for attempting operations on a conversation as one caller. It holds a snapshot of the node's state, which
+/// is restored after each attempt that changes it.
 struct Tries<'a> {
     rig: &'a TestNode,
     conversation: &'a str,

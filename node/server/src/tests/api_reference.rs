@@ -44,7 +44,8 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Adapts a doc comment to the page. Headings become bold text, and links to Rust items become plain text.
+/// Converts a doc comment to Markdown for the API reference. Headings become bold text, and links to Rust items become
+/// plain text.
 fn prose(comment: &Value) -> String {
     static RUST_LINK: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\[(`[^`]+`)\](?:\([\w:]+\)|([^(]|$))").unwrap());
     let mut in_code = false;
@@ -143,7 +144,8 @@ fn constraints(schema: &Value) -> String {
     format!(" ({})", shown.join(", "))
 }
 
-/// Returns a field's description. utoipa puts the description of an optional reference on the reference itself.
+/// Returns a field's description from its schema. Also searches the schema's alternatives, because utoipa puts the
+/// description of an optional field there, next to the `$ref`.
 fn description_of(field: &Value) -> String {
     let mut candidates = [field].into_iter().chain(alternatives(field));
     let description = candidates.find_map(|schema| schema.get("description"));

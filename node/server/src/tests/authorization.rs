@@ -110,8 +110,8 @@ async fn another_customer_is_rejected_on_every_operation() {
     );
 }
 
-/// The reason for a rejection reveals the conversation's status. Only agents who can see the conversation, or were once
-/// assigned to it, may receive that reason.
+/// Checks that an agent with no access to a conversation is rejected on every operation without learning its status.
+/// Only agents who can see the conversation, or were once assigned to it, may be told the specific reason.
 #[tokio::test]
 async fn another_agent_is_rejected_on_every_operation() {
     let rig = crate::tests::rig().await;

@@ -427,7 +427,8 @@ async fn maximum_length_texts_are_accepted_when_escaped() {
     assert_eq!((found, pages), (MESSAGES, 2));
 }
 
-/// Regression test: a request without a body once replaced the whole policy with an empty one.
+/// Checks that a `PUT` without a body is rejected and changes nothing. Such a request once replaced the whole routing
+/// policy with an empty one.
 #[tokio::test]
 async fn missing_body_does_not_clear_settings() {
     let rig = crate::tests::rig().await;

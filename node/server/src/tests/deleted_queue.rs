@@ -1,4 +1,4 @@
-//! Reopening a conversation after its queue was deleted.
+//! Tests of reopening a conversation after its queue was deleted.
 
 use engine::executor::CommandExecutor;
 use routing::command::{Author, Command, PresenceChange, Principal};
@@ -19,7 +19,8 @@ fn to(queue: QueueId, priority: u8) -> Classification {
     }
 }
 
-/// How the rig's queue is deleted, and which rules remain.
+/// How a test deletes the queue: by removing it directly, by activating a policy without it, or by removing it along
+/// with all routing rules.
 #[derive(Clone, Copy, PartialEq)]
 enum Deletion {
     ByApi,
@@ -27,7 +28,8 @@ enum Deletion {
     LeavingNoRules,
 }
 
-/// Lets Aiko handle and close the conversation, then replaces its queue with `general` and `billing`.
+/// Has an agent accept and close the conversation, then deletes its queue and creates the queues `general` and
+/// `billing`.
 async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
     let (conversation, agent) = (id.parse().unwrap(), AIKO);
     let presence = PresenceChange::Available;

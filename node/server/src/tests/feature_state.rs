@@ -1,4 +1,5 @@
-//! Tags, mentions, external participants and push subscriptions are independent of a conversation's attributes.
+//! Tests that tags, mentions, external participants and push subscriptions still work when a conversation has the
+//! maximum number of attributes.
 
 use serde_json::{Map, Value, json};
 use testing::{BERT, OWN_TENANT, agent, customer};

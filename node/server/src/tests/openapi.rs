@@ -261,7 +261,8 @@ async fn document_is_served_on_both_listeners_without_a_key() {
     }
 }
 
-/// Schemas are keyed by name, so one of two types with the same name would get the other's schema.
+/// Checks that no two API types have the same schema name. The OpenAPI document keys schemas by name, so a duplicate
+/// would silently replace the other type's schema.
 #[test]
 fn schema_names_are_unique() {
     let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();

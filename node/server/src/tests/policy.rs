@@ -118,7 +118,7 @@ async fn saved_policy_is_acknowledged_after_the_leader_is_lost() {
     assert_eq!(rig.admin("GET", &path(""), None).await.ok()["policy"], policy);
 }
 
-/// Returns pseudorandom text that compresses poorly, even together with the text for another seed.
+/// Returns `length` characters of pseudorandom text that compresses poorly. Different seeds give unrelated texts.
 fn noise(seed: u64, length: usize) -> String {
     let mut numbers = routing::random::SplitMix64::new(seed);
     (0..length)

@@ -1,4 +1,4 @@
-//! Tests of linting when a single part of the policy is saved.
+//! Tests that the routing policy is linted when one item in it, such as a queue or a calendar, is saved.
 
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, QUEUE, TestNode};

@@ -10,14 +10,17 @@ use anyhow::{Context, Result, anyhow};
 
 /// The first bytes of an age file.
 const AGE_MAGIC: &[u8; 8] = b"age-encr";
-/// The first bytes of a file that a pre-release build encrypted.
+/// The magic bytes of the obsolete encryption format that pre-release builds used. Such files are recognized only to
+/// report a clear error.
 const PRE_RELEASE_MAGIC: &[u8; 8] = b"kaiwa-en";
 
-/// The base 2 logarithm of scrypt's cost. age's default takes a second per file to protect weak passphrases. A backup key is long
-/// and random, and a backup can have thousands of files.
+/// The scrypt work factor (base 2 logarithm of the cost) for encrypting backup files.
+///
+/// It is lower than the `age` default, which takes about a second per file to protect weak passphrases. That protection
+/// is unnecessary for a long random key, and too slow for thousands of files.
 const WORK_FACTOR: u8 = 12;
-/// The highest scrypt work factor (base 2 logarithm of the cost) accepted for decryption. It admits files that the
-/// `age` tool encrypted, and unlike age's default limit it does not depend on the machine's speed.
+/// The highest scrypt work factor (base 2 logarithm of the cost) accepted for decryption. It is high enough for files
+/// encrypted with the `age` tool. A fixed value is used because the default limit depends on the machine's speed.
 const WORK_FACTOR_MAX: u8 = 20;
 
 /// Returns a writer that encrypts to `output`. The file is incomplete until [`StreamWriter::finish`] is called.
@@ -67,7 +70,7 @@ mod tests {
     use super::*;
 
     const KEY: &str = "a secret of at least thirty-two bytes";
-    /// The size in bytes of one chunk of content, from the age specification.
+    /// The size in bytes of each plaintext chunk in an encrypted file, as defined by the age specification.
     const CHUNK_BYTES: usize = 64 << 10;
     const TAG_BYTES: usize = 16;
 

@@ -24,8 +24,8 @@ use super::AuthenticatedLine;
 const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 impl AuthenticatedLine {
-    /// Stores the segment of a call's recording that started at `at_ms`, and transcribes it if the line is configured
-    /// to.
+    /// Stores the segment of a call recording that started at `at_ms`. Also transcribes it if transcription is enabled
+    /// for the voice line.
     pub(crate) async fn store_recording(
         &self,
         conversation: ConversationId,

@@ -1,5 +1,5 @@
-//! Tests of bridge reports and of access control for calls. `chaos-tests/counterparts/voice.py` tests with real SIP
-//! phones.
+//! Tests of how a node handles call reports from the SIP bridge, and of access control for calls. Tests with real SIP
+//! phones are in `chaos-tests/counterparts/voice.py`.
 
 use std::sync::atomic::Ordering;
 
@@ -18,8 +18,8 @@ fn line(secret: &str) -> Value {
     json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+8190"]})
 }
 
-/// Returns a node with the voice lines `main` and `other`, whose secrets equal their names. Aiko is signed in and
-/// handles calls.
+/// Returns a test node with the voice lines `main` and `other`, each with its name as its secret. The agent `aiko` is
+/// signed in and can take calls.
 async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {

@@ -1,4 +1,5 @@
-//! Fixtures for the access matrix: Ann's conversation in each phase, the callers, and in-memory WebSocket connections.
+//! Fixtures for the access control tests: a conversation in each lifecycle phase, a token for each role, and in-memory
+//! WebSocket connections.
 
 use std::sync::Arc;
 
@@ -26,8 +27,8 @@ use runtime::problem::Problem;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, InMemoryBackend, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, token};
 
-/// The conversation phases under test. `asked` and `company` are assigned conversations in which Bert is invited or
-/// consulting, respectively.
+/// The conversation phases under test. In `asked`, a second agent has been invited to an assigned conversation. In
+/// `company`, that agent has joined as a consultant.
 pub(super) const PHASES: [&str; 9] = [
     "waiting",
     "scheduled",
@@ -40,7 +41,7 @@ pub(super) const PHASES: [&str; 9] = [
     "closed",
 ];
 
-/// Returns each role in the matrix with its token and the phases in which it can see Ann's conversation.
+/// Returns each role under test with its token and the phases in which it can see the test conversation.
 pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
     let with_aiko = &[
         "waiting",
@@ -61,7 +62,7 @@ pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
     ]
 }
 
-/// Returns a label and a token for each caller who has no access to Ann's conversation.
+/// Returns a label and a token for each caller who must never have access to the test conversation.
 pub(super) fn unauthorized_callers() -> [(&'static str, String); 5] {
     [
         ("another customer", customer("bob")),
@@ -75,7 +76,8 @@ pub(super) fn unauthorized_callers() -> [(&'static str, String); 5] {
     ]
 }
 
-/// Returns a test node with Ann's conversation in `phase`, and the conversation's ID and epoch.
+/// Creates a test node with one conversation in `phase`. Returns the node, the conversation's ID and its assignment
+/// epoch.
 pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
     let rig = crate::tests::rig().await;
     let wrap_up = WrapUp::Timed {

@@ -1,5 +1,5 @@
-//! Replicated counters that any node can update, such as LLM calls or votes on a knowledge base article. Each is stored
-//! as JSON in a resource's checkpoint.
+//! Replicated counters that any node can update, such as the number of LLM calls or of votes on a knowledge base
+//! article. Each is stored as JSON in the checkpoint (the saved runtime state) of a configuration resource.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use tokio::time::timeout;
 use crate::executor::CommandExecutor;
 use crate::query;
 
-/// The backoff for conflicts with other nodes: 20 attempts within about half a second.
+/// The retry schedule for a counter update that conflicts with another node's update: 20 attempts within about half a
+/// second.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(2))
     .with_max_delay(Duration::from_millis(25))

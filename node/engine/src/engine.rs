@@ -1,7 +1,7 @@
 //! The entry point for commands and queries. The REST API, the gateway and the features all use it, on any node.
 //!
-//! Commands and rarely awaited futures are boxed. A future is as large as its largest state, and one is copied for
-//! every message.
+//! Commands and rarely awaited futures are boxed to keep the enclosing futures small, because such a future is copied
+//! for every message.
 
 pub mod agent_cache;
 mod leader;
@@ -53,16 +53,19 @@ use crate::store::log_codec::invalid_command;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::subscriptions::Subscriptions;
 
-/// The delay between retries of a query, or of a command that was not proposed or has an idempotency key.
+/// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
+/// idempotency key.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// The minimum interval between metadata refreshes that are caused by failed lookups.
+/// The minimum interval between refreshes of the cluster metadata. A failed lookup triggers a refresh, so this limits
+/// the load that invalid requests can cause.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between applying a log entry and waking a reader of the event feed, so that events are read in batches.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// The longest time that this node waits for new feed events on behalf of another node. The RPC cannot be canceled, so
 /// the wait may continue after the client has left.
 const REMOTE_FEED_WAIT_MAX: Duration = Duration::from_secs(4);
-/// The timeout of one attempt of an idempotent command. The retry goes to the new leader if leadership has moved.
+/// The timeout of one attempt to commit an idempotent command. It is short so that a retry can reach a newly elected
+/// leader in time.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Encodes a command for the Raft log. `version` is the enabled log version, which determines the commands that the log
@@ -116,7 +119,7 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
     access_log_dedup: AccessLogDedup,
-    /// Limits the node to one search or report at a time.
+    /// Allows only one search or report to run on this node at a time.
     searches: Semaphore,
 }
 
@@ -182,8 +185,8 @@ impl Engine {
         result.map_err(EngineError::Rejected)
     }
 
-    /// Proposes until the outcome is known or the deadline passes. An unknown outcome is retried only if `repeatable`
-    /// is set.
+    /// Proposes an encoded command to the shard, retrying until it is applied, it fails, or the deadline passes. If an
+    /// attempt may already have been applied, it is retried only if `repeatable` is set.
     async fn propose(&self, shard: ShardId, group: u64, bytes: Bytes, repeatable: bool) -> Result<Bytes, EngineError> {
         let bytes = runtime::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
@@ -238,7 +241,7 @@ impl Engine {
     }
 
     /// Returns the shard's enabled log version, which determines the commands that the log may contain. If it is lower
-    /// than the required version `needs`, checks again after a read barrier, because the local replica may lag.
+    /// than `needs`, waits for the local replica to catch up with the leader and checks again.
     async fn version_for(&self, shard: ShardId, needs: u16) -> Result<u16, EngineError> {
         let on = self.inner.shards.version(shard);
         if needs <= on || !self.inner.shards.is_here(shard) {
@@ -273,10 +276,11 @@ impl Engine {
         })
     }
 
-    /// Waits until the tenant's feed may have items after the number `after`. The caller then reads the feed to find out.
+    /// Waits until the tenant's event feed may have items after sequence number `after`. The caller must read the feed
+    /// to confirm.
     ///
-    /// A node without a replica waits on the shard's leader, for a few seconds at most. Returns `false` if it cannot wait, for
-    /// example because the shard has no leader.
+    /// A node without a replica asks the shard's leader to wait, for a few seconds at most. Returns `false` if waiting
+    /// is not possible, for example because the shard has no leader.
     pub async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
         if self.wait_for_local_feed(tenant, after).await {
             return true;
@@ -294,7 +298,8 @@ impl Engine {
         reply.is_ok_and(|reply| codec::decode::<bool>(&reply, 64).unwrap_or(false))
     }
 
-    /// Waits until the local replica has feed items after the number `after`. Returns `false` if there is no replica, or it closes.
+    /// Waits until the local replica has feed events after sequence number `after`. Returns `false` if this node has no
+    /// replica, or the replica is closed during the wait.
     async fn wait_for_local_feed(&self, tenant: TenantId, after: u64) -> bool {
         let shards = &self.inner.shards;
         let shard = self.metadata().shard_of(tenant).filter(|shard| shards.is_here(*shard));
@@ -314,7 +319,7 @@ impl Engine {
         false
     }
 
-    /// Returns the uploads on this node's replicas whose bytes have all arrived but which have not been finalized.
+    /// Returns the file uploads that are fully received but not yet finalized, across this node's replicas.
     pub fn unfinished_files(&self) -> Vec<FileRef> {
         let mut found = Vec::new();
         for (_, state) in self.inner.replicas.states() {
@@ -359,8 +364,8 @@ impl Engine {
         result.inspect_err(metrics::request_failed)
     }
 
-    /// Runs two short queries in order. On a node with a replica they share one read barrier. Neither may be a query
-    /// that only the leader can answer.
+    /// Runs two short queries in order. A node with a replica catches up with the leader only once for both. Neither
+    /// query may be one that only the leader can answer.
     ///
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or either query fails.
@@ -382,7 +387,7 @@ impl Engine {
         Ok([first, Box::pin(self.query_any(tenant, second)).await?])
     }
 
-    /// Answers from the local replica, after a read barrier.
+    /// Runs a query on the local replica, after waiting for the replica to catch up with the shard's leader.
     async fn query_locally(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         // File parts are immutable, and the caller has just looked up the file behind a barrier. A part that is present
         // is therefore correct. Only a missing part needs the barrier.
@@ -459,7 +464,8 @@ impl Engine {
         codec::decode::<QueryReply>(&ask(QUERY).await?, cluster::limits::FRAME_MAX_BYTES).map_err(unreadable)?
     }
 
-    /// Returns the tenant's shard. The local metadata may lag, so a miss is retried after a read barrier.
+    /// Returns the shard that stores the tenant. If the tenant is not found, refreshes this node's copy of the cluster
+    /// metadata and looks again.
     async fn shard_of(&self, tenant: TenantId) -> Result<ShardId, EngineError> {
         for fresh in [false, true] {
             if fresh {
@@ -483,8 +489,8 @@ impl Engine {
         &self.inner.agent_cache
     }
 
-    /// Loads a tenant's agents from the shard's leader into the cache. `mark` is the leader and the permissions version
-    /// that it reported before this read.
+    /// Loads a tenant's agents from the shard's leader into the cache. `mark` holds the leader's node ID and its
+    /// permissions version from before this call, and is used to detect later changes.
     pub(crate) async fn load_agents(
         &self,
         tenant: TenantId,
@@ -655,7 +661,7 @@ impl Engine {
         self.inner.replicas.workers()
     }
 
-    /// Returns the registry through which this node's sockets receive live updates.
+    /// Returns the registry through which this node's client connections receive live updates.
     pub fn subscriptions(&self) -> &Subscriptions {
         &self.inner.subscriptions
     }
@@ -671,8 +677,8 @@ impl Engine {
         self.inner.draining.load(Ordering::Relaxed)
     }
 
-    /// Starts draining this node: fails the readiness check, transfers its leaderships and asks clients to reconnect
-    /// elsewhere. The process keeps running until it is stopped.
+    /// Starts draining this node. The node fails its readiness check, transfers leadership of its shards and asks
+    /// clients to reconnect elsewhere. The process keeps running until it is stopped.
     pub async fn drain(&self) {
         if self.inner.draining.swap(true, Ordering::Relaxed) {
             return;
@@ -697,11 +703,11 @@ impl Engine {
     }
 }
 
-/// The handler for the engine's RPCs and one-way frames from other nodes.
+/// Handles the engine-level RPCs and one-way messages that this node receives from other nodes.
 pub struct NodeService {
     /// The shard replicas on this node.
     pub replicas: Replicas,
-    /// The subscriptions of this node's sockets, which receive pushes from leaders.
+    /// The subscriptions of this node's clients. Live updates from shard leaders are delivered to them.
     pub subscriptions: Subscriptions,
     /// The node's engine. It is set after the cluster has started.
     pub engine: Arc<std::sync::OnceLock<Engine>>,

@@ -14,20 +14,22 @@ use crate::service::AppState;
 ///
 /// The server calls [`install`](Self::install) on every feature, then mounts the routes, then calls [`start`](Self::start).
 pub trait Feature: Send + Sync + 'static {
-    /// Adds the feature's state, which its code reads with [`AppState::extension`], and its implementations of the engine's hooks.
+    /// Registers the feature's shared state and its implementations of the engine's hooks. The feature can later
+    /// retrieve them with [`AppState::extension`].
     fn install(&self, _extensions: &mut Extensions) {}
 
-    /// Returns the state of other features that this feature reads. The node does not start if any of it is missing.
+    /// Returns the state types that this feature needs other features to install. The node does not start if one is
+    /// missing.
     fn dependencies(&self) -> Vec<Dependency> {
         Vec::new()
     }
 
-    /// Returns the routes of the public listener. They appear in `/openapi.json`.
+    /// Returns the HTTP routes that the feature serves on the public port. They appear in `/openapi.json`.
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         OpenApiRouter::new()
     }
 
-    /// Returns the routes of the admin listener. They appear in `/openapi.json`.
+    /// Returns the HTTP routes that the feature serves on the admin port. They appear in `/openapi.json`.
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
         OpenApiRouter::new()
     }
@@ -37,7 +39,7 @@ pub trait Feature: Send + Sync + 'static {
         Router::new()
     }
 
-    /// Returns the sinks that react to a tenant's events on the leader of its shard.
+    /// Returns the feature's event handlers (sinks). They run on the leader of each tenant's shard.
     fn sinks(&self, _state: &AppState) -> Vec<Arc<dyn Sink>> {
         Vec::new()
     }
@@ -46,7 +48,7 @@ pub trait Feature: Send + Sync + 'static {
     fn start(&self, _engine: &Engine, _state: &AppState) {}
 }
 
-/// A type that another feature must install.
+/// A feature's requirement that another feature install shared state of a given type.
 pub struct Dependency {
     name: &'static str,
     is_installed: fn(&Extensions) -> bool,

@@ -1,4 +1,4 @@
-//! The public form of a tenant's event feed: CloudEvents and cursors.
+//! Converts a tenant's stored event feed to the CloudEvents and pagination cursors that the API exposes.
 
 use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
@@ -40,7 +40,8 @@ pub struct FeedEvent {
 pub struct Feed {
     /// The tenant that owns the feed.
     pub tenant: TenantId,
-    /// A prefix of the cluster ID. It changes after a restore from a backup, when event numbers may be reused.
+    /// A prefix of the cluster ID, included in every cursor. A restore from a backup changes it, which invalidates old
+    /// cursors because event numbers may be reused.
     incarnation: String,
 }
 

@@ -43,7 +43,8 @@ pub struct ClusterMetadata {
     pub draining: BTreeSet<u64>,
     /// The OpenID Connect settings of each tenant whose staff use single sign-on.
     pub logins: Logins,
-    /// The provisioning data of agents who are disabled or have an external ID.
+    /// The provisioning data of agents: whether each is disabled, and the agent's ID in the identity provider. Agents
+    /// with neither are omitted.
     pub staff: Staff,
     /// The IDs of removed nodes. They cannot be reused, because Raft would assume that the new node has the old node's
     /// log.
@@ -314,10 +315,11 @@ impl ClusterMetadata {
     }
 }
 
-/// The Raft state machine of the metadata shard. It publishes a new immutable [`ClusterMetadata`] after each batch.
+/// The Raft state machine of the metadata shard. It publishes a new immutable [`ClusterMetadata`] after applying each
+/// batch of commands.
 pub struct MetadataStateMachine {
-    /// The metadata built from this replica's own log. It is kept apart from the published copy, because a reopened
-    /// replica must not start from metadata that was published before it was reopened.
+    /// The metadata built from this replica's log. It is separate from the published copy so that a reopened replica
+    /// starts empty instead of inheriting earlier metadata.
     own: Arc<ClusterMetadata>,
     state: SharedMetadata,
     rights: RightsVersion,

@@ -10,9 +10,10 @@ use cluster::transport::NodeId;
 use crate::engine::Engine;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, Placement};
 
-/// The delay after a pass that moved nothing.
+/// How long to wait before checking replica placement again when no replica was moved.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a removal waits for the node's replicas to move. The request can be repeated after a timeout.
+/// How long a request to remove a node waits for the node's replicas to move elsewhere. The request can be repeated
+/// after a timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(540);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -91,14 +91,15 @@ impl AnyQuery {
     }
 }
 
-/// How the engine runs a query and transfers its output.
+/// The category of a query, which determines where it runs and how its output is encoded between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueryClass {
-    /// A short read on any replica.
+    /// A short read that any replica can answer.
     Plain,
-    /// A short read whose output contains settings. Settings have no binary encoding, so nodes exchange it as JSON.
+    /// A short read whose output contains settings. The output is sent between nodes as JSON, because settings have no
+    /// binary encoding.
     Settings,
-    /// A long scan. A node runs one at a time, on a blocking thread.
+    /// A long-running read, such as a search or report. Each node runs only one at a time, on a blocking thread.
     Scan,
     /// A read that needs the queue manager, which only the shard's leader has.
     Leader,
@@ -108,9 +109,11 @@ fn mismatched_output() -> EngineError {
     EngineError::Internal("the output belongs to another type of query".to_owned())
 }
 
-/// Generates the wire enums, the dispatch and the [`Query`] implementations.
+/// Generates the [`Query`] implementations, the enums that carry queries and outputs between nodes, and the code that
+/// dispatches them.
 ///
-/// A `replica` query has `fn execute(self, &Replica)`. A `leader` query is executed in `engine/leader.rs`.
+/// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` is executed in
+/// `engine/leader.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }
@@ -126,7 +129,7 @@ macro_rules! queries {
                 }
             }
 
-            /// Runs the query on a replica as it is now, without a read barrier.
+            /// Runs the query on the replica's current state, without waiting for it to catch up with the leader.
             ///
             /// # Errors
             /// Returns an error if the query fails, or if only the leader can answer it.
@@ -146,7 +149,7 @@ macro_rules! queries {
             }
         }
 
-        /// A query of the class [`QueryClass::Leader`].
+        /// A query that only the shard's leader can answer. See [`QueryClass::Leader`].
         pub(crate) enum LeaderQuery {
             $($leader_name($leader_name),)*
         }

@@ -49,8 +49,8 @@ struct Replica {
 pub struct OpenedReplicas(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
 
 impl Replicas {
-    /// Creates an empty registry, and the stream to pass to [`Self::supervise`]. The metadata replica publishes to
-    /// `directory`.
+    /// Creates an empty registry and a stream of newly opened replicas, which must be passed to [`Self::supervise`].
+    /// The applied cluster metadata is published to `directory`.
     pub fn new(directory: SharedMetadata) -> (Self, OpenedReplicas) {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
@@ -68,7 +68,7 @@ impl Replicas {
         )
     }
 
-    /// Returns the factory with which the cluster creates each shard's state machine.
+    /// Returns the factory that the cluster uses to create each shard's state machine.
     pub fn factory(&self) -> StateMachineFactory {
         let replicas = self.clone();
         Arc::new(move |shard| runtime::next_format::wrap(replicas.open(shard)))

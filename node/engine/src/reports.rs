@@ -1,5 +1,5 @@
-//! Computes KPI reports. It sums the stored rows ([`crate::store::tables::REPORTS`]) and the recent rows in the state
-//! into the requested groups.
+//! Computes KPI reports by summing 15-minute metric rows into the requested groups. Older rows come from storage
+//! ([`crate::store::tables::REPORTS`]) and recent ones from memory.
 
 pub mod wallboard;
 
@@ -79,13 +79,13 @@ impl ReportQuery {
         self.by.agent || self.agent.is_some()
     }
 
-    /// Returns whether the report groups or filters by queue. Queue and agent rows count the same conversations, so
-    /// they are never summed together.
+    /// Returns whether the report groups or filters by queue. Per-queue and per-agent metrics count the same
+    /// conversations, so a report never adds them together.
     pub fn is_of_queues(&self) -> bool {
         self.by.queue || self.queue.is_some()
     }
 
-    /// Returns the line that a row belongs to, or `None` if the report excludes the row.
+    /// Returns the key of the report line that a metric row is added to, or `None` if the report excludes the row.
     fn line_of(&self, key: &RowKey) -> Option<LineKey> {
         if key.quarter_ms < quarter_hour_of(self.from_ms) || key.quarter_ms >= self.until_ms {
             return None;
@@ -127,7 +127,7 @@ impl ReportQuery {
     }
 }
 
-/// An accumulator of report lines.
+/// Sums metric rows into the lines of a KPI report.
 struct ReportBuilder<'a> {
     question: &'a ReportQuery,
     lines: BTreeMap<LineKey, Metrics>,
@@ -168,8 +168,7 @@ impl<'a> ReportBuilder<'a> {
     }
 }
 
-/// Checks a quantity against a limit. `is` holds the actual value, `max` the highest allowed value, and `what` the
-/// quantity's name for the error message.
+/// Checks that the value `is` does not exceed `max`. `what` names the value in the error message.
 ///
 /// # Errors
 /// Returns [`Rejection::TooLarge`] if the limit is exceeded.
@@ -260,16 +259,17 @@ impl Names {
     }
 }
 
-/// A tenant's current backlog, and its KPIs for the current and the previous four 15-minute intervals.
+/// A tenant's current backlog and recent KPIs. The KPIs cover the current 15-minute interval and the four before it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveReport {
     /// The time of the report, in Unix milliseconds.
     pub at_ms: Millis,
     /// The start of the first 15-minute interval that the report covers, in Unix milliseconds.
     pub from_ms: Millis,
-    /// The metrics of all queues combined, including the time of all agents.
+    /// The metrics of all queues combined, including the time statistics of all agents.
     pub all: Metrics,
-    /// Jain's fairness index of the agents' occupancy, in thousandths. `None` without data.
+    /// How evenly work is spread over the agents: Jain's fairness index of their occupancy, where 1000 means perfectly
+    /// even. `None` if there is no data.
     pub occupancy_jain_per_mille: Option<u64>,
     /// The number of agents per presence, in the order available, away, draining, disconnected, offline.
     pub agents: [u32; 5],
@@ -284,9 +284,10 @@ pub struct LiveQueue {
     pub queue: QueueId,
     /// The queue's name.
     pub name: String,
-    /// The queue's metrics for the report's period, including the time of its member agents.
+    /// The queue's metrics for the report's period, including the time statistics of its agents.
     pub figures: Metrics,
-    /// Jain's fairness index of the member agents' occupancy, in thousandths. `None` without data.
+    /// How evenly work is spread over the queue's agents: Jain's fairness index of their occupancy, where 1000 means
+    /// perfectly even. `None` if there is no data.
     pub occupancy_jain_per_mille: Option<u64>,
     /// The queue's measured statistics, such as mean handle time and how long customers wait before abandoning.
     pub rates: QueueRates,

@@ -1,5 +1,5 @@
-//! The RPCs and one-way frames that engines exchange between nodes, in addition to the cluster's own. Kind numbers are
-//! append-only.
+//! The RPCs and one-way frames that engines exchange between nodes, in addition to those of the Raft layer. Each has a
+//! kind number, which must never be changed or reused.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::query::{AnyOutput, AnyQuery};
 
 /// The RPC that runs a query on another node. It takes a [`QueryCall`] and returns a [`QueryReply`].
 pub const QUERY: u16 = 1000;
-/// The RPC that registers a node's listeners with a shard's leader. It takes a [`ListenCall`] and returns a
-/// [`ListenReply`].
+/// The RPC that tells a shard's leader which conversations and agents a node's clients subscribe to. It takes a
+/// [`ListenCall`] and returns a [`ListenReply`].
 pub const LISTEN: u16 = 1001;
 /// The one-way frame that carries a [`TypingFrame`] to a shard's leader.
 pub const TYPING: u16 = 1003;
-/// The one-way frame that carries pushes to a node's listeners. It holds a [`PushHead`], then each [`WirePush`] with a
-/// length prefix.
+/// The one-way frame that carries live updates from a shard's leader to a subscribed node. It holds a [`PushHead`],
+/// then each [`WirePush`] with a length prefix.
 pub const PUSHES: u16 = 1004;
 
 /// The RPC for a query whose output contains settings. It takes a [`QueryCall`] and returns a [`QueryReply`] as
@@ -36,16 +36,16 @@ pub const RIGHTS: u16 = 1006;
 pub const REDACTION_RULES: u16 = 1007;
 
 /// The RPC that waits for new events in a tenant's feed. It takes the [`TenantId`] and the last known event number, and
-/// returns whether the node could wait.
+/// returns `false` if the called node is unable to wait.
 ///
-/// The caller treats any failure, including an unknown kind, as `false`.
+/// The caller treats any failure as `false`, including a node that does not support this RPC.
 pub const WAIT_FOR_FEED: u16 = 1008;
 
 /// The one-way frame that carries a WebRTC [`SignalFrame`] to a shard's leader.
 pub const SIGNAL: u16 = 1010;
 
-/// The version of the agent permissions on a node, as `(ID of the process's current run, change counter)`. A different
-/// value means that permissions may have changed.
+/// The version of the agent permissions on a node, as `(process run ID, change counter)`. If it differs from an earlier
+/// value, permissions may have changed.
 pub type PermissionsVersion = (u64, u64);
 
 /// A query that is forwarded to another node.
@@ -71,11 +71,11 @@ pub enum Followed {
     Agent(AgentId),
 }
 
-/// The number of sockets on one node that follow a conversation or agent. The counts are absolute, so reporting them is
-/// idempotent.
+/// The number of client connections on one node that subscribe to a conversation or agent. The counts are totals rather
+/// than deltas, so they can safely be reported twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listeners {
-    /// The number of customer sockets that follow the conversation.
+    /// The number of customer connections that subscribe to the conversation.
     pub customers: u32,
     /// The number of agent and supervisor sockets. For an agent's stream, this is the number of the agent's
     /// connections.
@@ -83,44 +83,46 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Returns whether there are no listeners at all.
+    /// Returns whether the customer and staff subscriber counts are both zero.
     pub fn none(self) -> bool {
         self.customers == 0 && self.staff == 0
     }
 }
 
-/// A node's report of its listener counts to a shard's leader. It also serves as a heartbeat.
+/// A node's report to a shard's leader of how many clients subscribe to each conversation and agent. It also serves as
+/// a heartbeat.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListenCall {
     /// The shard whose leader receives the report.
     pub shard: u32,
     /// The ID of the reporting process, which changes when the node restarts.
     pub incarnation: u64,
-    /// Whether the leader must first discard the node's earlier counts. It is set on the first call of a full
-    /// registration.
+    /// Whether the leader must first discard all subscriber counts that this node reported earlier. It is set on the
+    /// first call when the node registers all of its subscriptions.
     pub reset: bool,
-    /// The new listener counts of each conversation or agent that has changed.
+    /// The new subscriber counts of the conversations and agents whose counts have changed.
     pub changes: Vec<(TenantId, Followed, Listeners)>,
 }
 
 /// The reply to a [`ListenCall`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListenReply {
-    /// The leader recorded the listener counts.
+    /// The leader recorded the node's subscriber counts.
     Noted {
         /// The leader's term.
         term: u64,
-        /// The number of the last push frame that the leader sent to the node in this term, or 0.
+        /// The sequence number of the last frame of live updates sent to the node in this term, or 0. The node uses it
+        /// to detect lost frames.
         sent: u64,
     },
     /// The called node is not the shard's leader, or is not ready yet.
     NotLeader,
-    /// The leader has no registration for the node or lost pushes to it. The node must register everything again with
-    /// `reset`.
+    /// The leader does not know the node's subscriptions, or failed to send it a live update. The node must register
+    /// all of its subscriptions again, with `reset` set.
     Unknown,
 }
 
-/// The header of a frame of pushes. It lets the receiver detect lost frames and stale leaders.
+/// The header of a frame of live updates. It lets the receiver detect lost frames and frames from a former leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushHead {
     /// The shard whose leader sent the frame.
@@ -131,8 +133,8 @@ pub struct PushHead {
     pub number: u64,
 }
 
-/// A live update that a shard's leader sends to a node's listeners. The type parameters allow a borrowed form,
-/// [`WirePushRef`].
+/// A live update that a shard's leader sends to a node for its subscribed clients. The type parameters allow a borrowed
+/// form, [`WirePushRef`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WirePush<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentItem>> {
     /// The tenant that the update belongs to.
@@ -152,7 +154,7 @@ pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentIt
     Read(ConversationId, Reader, Seq),
     /// A participant started (`true`) or stopped (`false`) typing.
     Typing(ConversationId, Reader, bool),
-    /// A new item in an agent's stream.
+    /// A new notification for an agent, such as an offer or an assignment.
     AgentItem(I),
     /// A WebRTC signaling message from a participant.
     Signal(ConversationId, Reader, Arc<str>),
@@ -185,7 +187,7 @@ where
     V: Deref<Target = ConversationView>,
     I: Deref<Target = AgentItem>,
 {
-    /// Returns the conversation or agent whose listeners receive this push.
+    /// Returns the conversation or agent whose subscribers receive this live update.
     pub fn followed(&self) -> Followed {
         match self {
             Self::Entry(entry) => Followed::Conversation(entry.conversation),
@@ -196,7 +198,7 @@ where
     }
 }
 
-/// A WebRTC signaling message for the other browser in a call. It bypasses the log.
+/// A WebRTC signaling message for the other browser in a call. It is relayed without being written to the Raft log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SignalFrame {
     /// The shard that stores the conversation.
@@ -211,7 +213,7 @@ pub struct SignalFrame {
     pub signal: Arc<str>,
 }
 
-/// A typing indicator on its way to a shard's leader. It bypasses the log.
+/// A typing indicator that is sent to a shard's leader. It is relayed without being written to the Raft log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct TypingFrame {
     /// The shard that stores the conversation.
@@ -226,8 +228,8 @@ pub struct TypingFrame {
     pub typing: bool,
 }
 
-/// Decodes a frame from [`crate::actors::fan_out::FanOut`] into its header and pushes. Returns `None` if the header is
-/// malformed. The iterator yields `None` for a malformed push and then ends.
+/// Decodes a frame from [`crate::actors::fan_out::FanOut`] into its header and live updates. Returns `None` if the
+/// header is malformed. The iterator yields `None` for a malformed update and then ends.
 pub fn open_pushes(frame: &[u8]) -> Option<(PushHead, impl Iterator<Item = Option<WirePush>>)> {
     let (&length, rest) = frame.split_first()?;
     let (head, mut rest) = rest.split_at_checked(length as usize)?;

@@ -46,7 +46,7 @@ pub struct AppState {
     pub backend: Arc<dyn Backend>,
     /// The verifier of bearer tokens and admin API keys.
     pub authority: Arc<dyn Authenticator>,
-    /// The claims of tokens that this cluster issues.
+    /// The audience and issuer to put in the tokens that this cluster issues.
     pub token_claims: TokenClaims,
     /// The request rate limits of customers and agents, shared with the WebSocket gateway.
     pub rates: RateLimiter,
@@ -86,11 +86,11 @@ impl AppState {
         self.extension()
     }
 
-    /// Returns the state of type `T` that a feature installed.
+    /// Returns the shared state of type `T` that a feature installed.
     ///
     /// # Panics
-    /// Panics if no feature of this node installs a `T`. List another feature's `T` in [`crate::Feature::dependencies`]
-    /// to fail at startup instead.
+    /// Panics if no feature on this node installed a `T`. To detect this at startup instead, declare `T` in
+    /// [`crate::Feature::dependencies`].
     pub fn extension<T: Send + Sync + 'static>(&self) -> &T {
         let found = self.extensions.get();
         found.unwrap_or_else(|| panic!("no feature installs {}", std::any::type_name::<T>()))
@@ -132,7 +132,7 @@ impl AppState {
     ///
     /// # Errors
     /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails
-    /// if a query or the audit record fails.
+    /// if a query fails or the audit record cannot be written.
     pub async fn authorize_read(
         &self,
         identity: &Identity,
@@ -191,10 +191,10 @@ impl AppState {
         Ok(axum::Json(receipt.into()))
     }
 
-    /// Returns the key `kid` with which the cluster signs values for a tenant, and creates it on first use.
+    /// Returns the tenant's signing key with the ID `kid`, creating it on first use.
     ///
-    /// If two nodes create the key concurrently, the later one wins. Values signed with the other key fail verification
-    /// and must be requested again.
+    /// If two nodes create the key concurrently, the last write wins. Values signed with the overwritten key fail
+    /// verification and must be requested again.
     ///
     /// # Errors
     /// Returns an error if a new key cannot be stored in the cluster metadata.
@@ -211,8 +211,8 @@ impl AppState {
         Ok(key)
     }
 
-    /// Records the action `did` on the target `to` in the tenant's audit log. Call this before changing tenant data
-    /// that is stored outside the tenant's shard.
+    /// Records a change in the tenant's audit log. `did` names the action, such as `disable_agent`, and `to` names its
+    /// target. Call this before changing tenant data that is stored outside the tenant's shard.
     ///
     /// # Errors
     /// Returns an error if the record cannot be committed.

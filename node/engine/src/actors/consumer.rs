@@ -233,7 +233,8 @@ impl Consumer {
         }
     }
 
-    /// Returns each resource that needs a subscription, with its sink and the versions that the subscription depends on.
+    /// Returns each of the tenant's resources that configures a sink, such as a webhook. Each comes with that sink and
+    /// with the current versions of the resource and its dependencies.
     fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, ResourceId, Vec<u64>)> {
         let state = self.leader.state.read();
         let mut found = Vec::new();

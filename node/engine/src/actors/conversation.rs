@@ -1,8 +1,9 @@
-//! The actor of one conversation on any channel. It runs the conversation's side effects, tracks whether the customer is
-//! present, and relays typing and call signals. Entries go to listeners directly from the supervisor.
+//! The actor of one conversation on any channel. It runs the conversation's side effects, tracks whether the customer
+//! is present, and relays typing and call signals. Transcript entries bypass it: the supervisor sends them directly to
+//! subscribed nodes.
 //!
-//! A listener or an effect activates the actor, and it is passivated when it has neither. Its handler never waits for I/O: each
-//! effect runs in a child task that reports back with a message.
+//! The actor starts when a client subscribes or a side effect is submitted, and stops when it has neither. Its handler
+//! never waits for I/O: each side effect runs in a child task that reports back with a message.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,32 +25,35 @@ use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 /// The value of the `actor_type` metric label for conversation actors.
 pub const ACTOR_TYPE: &str = "conversation";
 
-/// The delay between the loss of a customer's last connection and marking the customer as gone. It covers a page
-/// reload.
+/// How long a disconnected customer has to reconnect before being marked as gone. It is long enough for a page reload.
 const CUSTOMER_GRACE: Duration = Duration::from_secs(2);
-/// How long the actor stays active after its last effect, because effects come in bursts.
+/// How long an idle conversation actor keeps running after its last side effect. Side effects come in bursts, so this
+/// avoids repeated starts.
 const LINGER: Duration = Duration::from_secs(5);
-/// The number of effects that can wait for one destination. Further ones are dropped, and their sink submits them again.
+/// The maximum number of a conversation's side effects that can be queued for one destination, such as a webhook. Any
+/// more are dropped and must be submitted again.
 const QUEUED_EFFECTS_MAX: usize = 16;
 
 /// A message to a conversation's actor.
 pub enum ConversationMessage {
-    /// The number of sockets on the given node that now follow the conversation.
+    /// An updated count of the client connections on the given node that subscribe to this conversation.
     Listeners(NodeId, Listeners),
     /// A participant started (`true`) or stopped (`false`) typing.
     Typing(Reader, bool),
     /// A WebRTC signaling message from the given participant, to be relayed to the other browser.
     Signal(Reader, Arc<str>),
-    /// The customer connected. The value counts the customer's connects and disconnects so far, so that the message is
-    /// ignored if the customer has since disconnected. Nodes report recently departed customers to a new leader as a
-    /// connect followed by a disconnect.
+    /// The customer connected. The value is a counter of connects and disconnects, used to ignore the message if the
+    /// customer has since disconnected.
+    ///
+    /// This happens after a leader change, when nodes report each recently departed customer as a connect followed by a
+    /// disconnect.
     CustomerConnected(u64),
-    /// The time allowed for a disconnected customer to reconnect has expired. The value counts the customer's connects
-    /// and disconnects up to the start of that time, so that an outdated message can be ignored.
+    /// A disconnected customer's time to reconnect has run out. The value is a counter of connects and disconnects,
+    /// used to ignore the message if the customer has since reconnected.
     CustomerGraceOver(u64),
     /// A side effect to run, such as an outbound delivery.
     Effect(Effect),
-    /// The running effect for this destination has ended.
+    /// The side effect that was running for this destination, such as a webhook, has finished. The next one can start.
     EffectDone(Arc<ResourceId>),
     /// The idle period after the last effect has passed, so the actor may be stopped.
     LingerOver,
@@ -67,12 +71,13 @@ pub struct Conversation {
     customer_seen: Arc<AtomicBool>,
 }
 
-/// The state of a conversation actor: listeners per node and queued effects per destination.
+/// The state of a conversation actor: subscriber counts per node and queued side effects per destination.
 #[derive(Default)]
 pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
     absences: u64,
-    /// For each destination with a running effect, the effects that wait behind it.
+    /// The queued side effects of each destination, such as a webhook. A destination has an entry only while one of its
+    /// side effects is running.
     effects: BTreeMap<Arc<ResourceId>, VecDeque<Effect>>,
     linger: Option<AbortOnDropHandle<()>>,
 }
@@ -199,7 +204,8 @@ impl Conversation {
         }
     }
 
-    /// Asks the supervisor to stop this actor if it has no listeners, effects or customer to track.
+    /// Asks the supervisor to stop this actor if it has no subscribers, no pending or recent side effects, and no
+    /// customer to track.
     fn report_if_idle(&self, state: &ConversationState) {
         let has_effects = !state.effects.is_empty() || state.linger.is_some();
         if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {

@@ -1,7 +1,8 @@
-//! Side effects of a conversation, and how a sink hands them to the conversation's actor.
+//! Runs a conversation's side effects, such as outbound deliveries, on the conversation's actor.
 //!
-//! An effect exists only in memory. Its sink derives it from the feed or the replicated state and advances its checkpoint only
-//! after the result is back, so a new leader derives the same effect again.
+//! Side effects are never persisted. A sink (a feature that reacts to events) derives each one from the event feed or
+//! the replicated state, and advances its checkpoint only after it has the result. A new leader therefore repeats any
+//! unfinished side effect.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -18,12 +19,11 @@ use tokio_util::sync::CancellationToken;
 use super::mailbox::Mailbox;
 use super::supervisor_mailbox::{Effect, SupervisorMessage, post_when_ready};
 
-/// The delay before each retry of a side effect, in milliseconds. After the last retry, the sink that submitted the
-/// effect applies its own schedule, so that a conversation that keeps failing does not use up the sink's concurrency
-/// limit.
+/// The delay before each retry of a side effect, in milliseconds. After the last retry, the caller gets an error and
+/// schedules any further attempt. This keeps one failing conversation from using up the caller's concurrency limit.
 const RETRY_DELAYS_MS: [u64; 3] = [100, 200, 400];
 
-/// The reason that an effect has no result.
+/// The reason that a conversation's side effect failed to return a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EffectError {
     /// The effect did not start, because the conversation's actor kept failing or its queue was full.
@@ -124,7 +124,7 @@ async fn retry_panics<T: Send + 'static>(
     }
 }
 
-/// A guard that counts a side effect as pending until the guard is dropped.
+/// A guard that includes a side effect in the gauge of pending side effects until the guard is dropped.
 struct Pending {
     kind: &'static str,
 }

@@ -1,8 +1,9 @@
-//! Sends pushes from a shard's leader to the nodes whose sockets follow a conversation or an agent.
+//! Sends live updates (pushes) from a shard's leader to the nodes whose clients subscribe to a conversation or an
+//! agent.
 //!
-//! Pending pushes for a node are batched into one frame, and the frames to each node are numbered. A push can be lost,
-//! but the node detects the loss from a gap in the numbers or from the count in a heartbeat reply. Its sockets then
-//! read again from their cursors.
+//! Updates for a node are batched into numbered frames. A frame can be lost, but the node detects the loss from a gap
+//! in the numbers or from the count in a heartbeat reply. Its client connections then catch up from their last read
+//! position.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +19,11 @@ use crate::subscriptions::Subscriptions;
 
 /// The size in bytes at which a frame of live updates is sent without waiting for the rest of the batch.
 const FRAME_FULL_BYTES: usize = 256 << 10;
-/// The number of pushes at which a batch for the local node is delivered early.
+/// The maximum number of live updates to batch for the local node. A full batch is delivered immediately.
 const OWN_FULL: usize = 1_024;
 
-/// The sender of one shard's pushes during one leadership term. It numbers the frames to each node.
+/// Sends one shard's live updates to subscribed nodes during one leadership term. The frames to each node are numbered
+/// so that the node can detect a loss.
 pub struct FanOut {
     shards: Shards,
     subscriptions: Subscriptions,
@@ -36,13 +38,13 @@ struct Row {
     lost: bool,
 }
 
-/// A batch of pushes, grouped by destination node. The batch is sent when it is dropped.
+/// A batch of live updates, grouped by destination node. The batch is sent when it is dropped.
 pub struct PushBatch<'a> {
     fan_out: &'a FanOut,
     frames: BTreeMap<NodeId, BytesMut>,
-    /// Pushes for the local node, which need no encoding.
+    /// Live updates for the local node, which are delivered without being serialized.
     own: Vec<WirePush>,
-    /// A reusable buffer for encoding one push.
+    /// A reusable buffer for serializing one live update.
     encoded: Vec<u8>,
 }
 
@@ -58,7 +60,7 @@ impl FanOut {
         }
     }
 
-    /// Starts a batch of pushes, which is sent when it is dropped.
+    /// Starts a batch of live updates. The batch is sent when it is dropped.
     pub fn gather(&self) -> PushBatch<'_> {
         PushBatch {
             fan_out: self,

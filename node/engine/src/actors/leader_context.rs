@@ -1,4 +1,4 @@
-//! One node's leadership of one shard, as the shard's actors use it.
+//! The context that a shard's actors share while this node is the shard's leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct LeaderContext {
     pub state: SharedState,
     /// The stream of events from applied log entries.
     pub feed: EventFeed,
-    /// The sender of pushes to listening nodes.
+    /// Sends live updates to the nodes that subscribe to this shard's conversations and agents.
     pub fan_out: FanOut,
     /// A token that is canceled when the leadership term ends.
     pub ended: CancellationToken,

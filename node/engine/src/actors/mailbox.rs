@@ -18,7 +18,7 @@ impl Drop for MailboxSlot {
     }
 }
 
-/// A queued actor message. It occupies a mailbox slot until it is opened or dropped.
+/// A queued actor message. It counts toward the mailbox's capacity until it is opened or dropped.
 #[derive(Debug)]
 pub struct Envelope<M> {
     message: M,
@@ -27,8 +27,8 @@ pub struct Envelope<M> {
 }
 
 impl<M> Envelope<M> {
-    /// Returns the message, releases its mailbox slot and records its queueing time. Hold the returned timer until the
-    /// message is handled.
+    /// Unwraps the message, frees its place in the mailbox and records how long it was queued. Hold the returned timer
+    /// until the message is handled.
     pub fn open(self, actor_type: &'static str) -> (M, HandlingTimer) {
         let began_at = Instant::now();
         runtime::metrics::actor_mailbox_wait(actor_type, began_at.duration_since(self.posted_at));

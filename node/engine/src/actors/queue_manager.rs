@@ -25,15 +25,15 @@ use crate::store::applied_events::EventBatch;
 /// The value of the `actor_type` metric label for queue managers.
 pub const ACTOR_TYPE: &str = "queue_manager";
 
-/// How long to wait for a proposed routing decision to be applied before its outcome counts as unknown.
+/// How long to wait for a proposed routing decision to be applied. After this timeout, its outcome is treated as
+/// unknown.
 const DECISION_DEADLINE: Duration = Duration::from_secs(5);
-/// The timeout of one attempt to catch up with the log (a read barrier), which reveals whether routing decisions with
-/// an unknown outcome were applied.
+/// The timeout of one attempt to catch up with the Raft log (a read barrier). The queue manager catches up to learn
+/// whether its unconfirmed routing decisions were applied.
 const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
 /// The interval between updates of the queue metrics.
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
-/// The number of metrics updates per KPI update. KPIs are updated less often because they are more expensive to
-/// compute.
+/// The KPIs are recomputed once in this many updates of the queue metrics, because they are more expensive to compute.
 const KPI_INTERVAL: u32 = 5;
 
 /// A message to a tenant's queue manager.
@@ -41,7 +41,7 @@ const KPI_INTERVAL: u32 = 5;
 pub enum QueueManagerMessage {
     /// The events of an applied log entry.
     Events(Arc<EventBatch>),
-    /// The outcome of a proposed decision.
+    /// Reports the outcome of a routing decision that this queue manager proposed to the Raft log.
     Settled(DecisionId, DecisionOutcome),
     /// The queue manager's next timer is due.
     Wake,
@@ -51,7 +51,7 @@ pub enum QueueManagerMessage {
     Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
     /// A request for a conversation's queue position and estimated wait. The reply is `None` if it is not waiting.
     Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
-    /// A request for whether a queue is staffed, and for a new conversation's estimated wait. If a channel and
+    /// Asks whether a queue is staffed and how long a new conversation would wait in it. If a channel and
     /// classification are given, only matching agents count.
     Newcomer(
         QueueId,
@@ -73,8 +73,7 @@ pub struct QueueManagerState {
     decider: Decider,
     started_at_index: u64,
     in_flight: usize,
-    /// The routing decisions whose outcome is unknown, and for which no read barrier has been started yet to find it
-    /// out.
+    /// Proposed routing decisions that may or may not have been applied. The next read barrier resolves them.
     unknown: Vec<DecisionId>,
     barrier_runs: bool,
     wake: Option<(u64, JoinHandle<()>)>,
@@ -101,7 +100,7 @@ impl QueueManager {
         Self { leader, tenant }
     }
 
-    /// Proposes the decisions that are due and schedules the next wakeup.
+    /// Proposes the routing decisions that are due to the Raft log, and sets a timer for the next one.
     fn pump(&self, myself: &ActorRef<Envelope<QueueManagerMessage>>, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);

@@ -1,7 +1,8 @@
 //! A worker on the shard's leader that initializes tenants' encryption keys and purges conversations whose retention
 //! period has expired.
 //!
-//! Two overlapping leaders are safe, because only the first seed is accepted and purging is idempotent.
+//! It is safe for an old and a new leader to run it at the same time: a tenant's keys can be initialized only once, and
+//! purging is idempotent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use runtime::error::EngineError;
 use super::leader_context::LeaderContext;
 use crate::query::Replica;
 
-/// The delay before this worker initializes a tenant's keys. Tenant creation normally does so first.
+/// The delay before the retention worker initializes a new tenant's encryption keys. The worker is only a fallback,
+/// because tenant creation normally initializes them.
 const KEYS_DELAY: Duration = Duration::from_secs(1);
 /// The wait between passes over the retention rules. Together with [`KEYS_DELAY`], it adds up to one minute.
 const RULES_INTERVAL: Duration = Duration::from_secs(59);
@@ -25,8 +27,8 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 
-/// Initializes missing tenant keys and applies retention rules, now and then once a minute. Runs until the future is
-/// dropped.
+/// Initializes missing tenant encryption keys and applies retention rules. Runs immediately and then every minute,
+/// until the future is dropped.
 pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let mut due = without_keys(&leader);
@@ -61,7 +63,7 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
         .collect()
 }
 
-/// Returns a purge command for each retention rule that has an expired period left to purge.
+/// Returns a purge command for each retention rule whose cutoff time has advanced since its last purge.
 fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
     let (now_ms, tenants) = {
         let state = leader.state.read();

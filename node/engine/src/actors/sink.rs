@@ -17,25 +17,27 @@ use super::effect::Effects;
 use super::leader_context::LeaderContext;
 use crate::query::{self, FeedRecord, Replica};
 
-/// The sinks of a node.
+/// All features on a node that react to events with side effects, such as webhook delivery.
 pub type Sinks = Arc<[Arc<dyn Sink>]>;
 
-/// A feature with side effects. The shard's leader runs one [`Subscription`] for each resource of the sink's kind.
+/// A feature that reacts to events with side effects, such as webhook delivery. The shard's leader runs one
+/// [`Subscription`] for each resource that configures the feature, such as each webhook.
 #[async_trait]
 pub trait Sink: Send + Sync + 'static {
     /// Returns the kind of resource that configures this sink. It is also the `kind` label in metrics.
     fn kind(&self) -> &'static str;
 
-    /// Returns other kinds of resources. A change to any resource of these kinds restarts the tenant's subscriptions.
+    /// Returns the other resource kinds that this sink depends on. When a tenant changes such a resource, this sink's
+    /// subscriptions for that tenant restart.
     fn depends_on(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Serves one resource, starting from its checkpoint and the current state.
+    /// Processes events for one resource, such as a webhook, starting from its checkpoint and the current state.
     ///
-    /// Return when the subscription is stopping, after finishing the work in flight: the next run for the same resource
-    /// waits for this one. Returning earlier means that there is nothing to do until the resource changes. The future
-    /// is dropped when the leadership term ends.
+    /// When the subscription is stopping, finish the work in flight and return, because the next run for the same
+    /// resource waits for this one. Returning earlier means that there is nothing to do until the resource changes. The
+    /// future is dropped when the leadership term ends.
     ///
     /// # Errors
     /// Returns an error if the sink cannot continue. After an error or a panic, the consumer calls `run` again with
@@ -43,7 +45,8 @@ pub trait Sink: Send + Sync + 'static {
     async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()>;
 }
 
-/// A notification of changes in a tenant. It can be empty, for example after a change to an agent or a checkpoint.
+/// A notification that a tenant's state has changed. It lists no conversations if something else changed, such as an
+/// agent or a checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Conversations that have new entries or a new state. May contain duplicates.
@@ -55,7 +58,7 @@ pub struct Changes {
 /// The context in which a [`Sink`] serves one resource, such as a webhook. It provides change notifications and the
 /// tenant's event feed.
 pub struct Subscription {
-    /// The current leadership term.
+    /// The shard's state and shared resources for the current leadership term.
     pub leader: Arc<LeaderContext>,
     /// The tenant that owns the resource.
     pub tenant: TenantId,
@@ -63,21 +66,24 @@ pub struct Subscription {
     pub resource: ResourceId,
     /// The handle for running side effects on conversation actors.
     pub effects: Effects,
-    /// Whether this run follows a change to the resource or its dependencies, as opposed to a failure or a new term.
+    /// Whether the subscription was restarted because its resource or a dependency changed. It is `false` after a
+    /// failure or a leader change.
     pub reconfigured: bool,
     pub(super) changes: broadcast::Receiver<Changes>,
     pub(super) stop: CancellationToken,
 }
 
 impl Subscription {
-    /// Returns whether the resource was changed or deleted, or the consumer is restarting.
+    /// Returns whether this subscription has been asked to stop. That happens when its resource is changed or deleted,
+    /// or when the event consumer restarts.
     pub fn is_stopping(&self) -> bool {
         self.stop.is_cancelled()
     }
 
     /// Waits for changes and returns all of them since the previous call, or `None` if the subscription is stopping.
     ///
-    /// The feed items of these changes are readable by then. This method is cancel safe.
+    /// When this method returns, the changes can already be read from the tenant's event feed. This method is cancel
+    /// safe.
     pub async fn changed(&mut self) -> Option<Changes> {
         let first = tokio::select! {
             biased;
@@ -93,7 +99,7 @@ impl Subscription {
         !self.is_stopping()
     }
 
-    /// Returns the number of the newest item in the tenant's feed.
+    /// Returns the sequence number of the newest item in the tenant's event feed.
     pub fn feed_end(&self) -> u64 {
         let state = self.leader.state.read();
         state.tenant(self.tenant).map_or(0, |tenant| tenant.feed().1)
@@ -113,7 +119,8 @@ impl Subscription {
     }
 }
 
-/// Merges all waiting notifications into `first`, which is `None` if the receiver has lagged.
+/// Combines `first` and all notifications queued in `receiver` into one. If `first` is `None`, the receiver has missed
+/// notifications and the result is marked as overflowed.
 fn merge(first: Option<Changes>, receiver: &mut broadcast::Receiver<Changes>) -> Changes {
     let mut merged = first.unwrap_or(Changes {
         conversations: Vec::new(),
@@ -131,7 +138,8 @@ fn merge(first: Option<Changes>, receiver: &mut broadcast::Receiver<Changes>) ->
     }
 }
 
-/// A value that the subscriptions of one tenant share, such as a cache or a concurrency limit. It lives while one of them uses it.
+/// A value that is shared among the subscriptions of each tenant, such as a cache or a concurrency limit. A tenant's
+/// value is dropped when no subscription uses it.
 pub struct PerTenant<T>(Mutex<HashMap<TenantId, Weak<T>>>);
 
 impl<T> Default for PerTenant<T> {

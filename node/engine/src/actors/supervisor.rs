@@ -53,7 +53,7 @@ const INVARIANT_ROWS: usize = 64;
 pub struct ShardSupervisor {
     /// The handle to the Raft cluster.
     pub shards: Shards,
-    /// The subscriptions of this node's own sockets.
+    /// The live-update subscriptions of the clients connected to this node.
     pub subscriptions: Subscriptions,
     /// The supervised shard.
     pub shard: ShardId,
@@ -69,7 +69,7 @@ pub struct ShardSupervisor {
     pub figures: ActorMetrics,
     /// The node's background workers.
     pub workers: Workers,
-    /// The features that react to events.
+    /// The features that react to events with side effects, such as webhook delivery.
     pub sinks: Sinks,
 }
 
@@ -78,7 +78,7 @@ pub struct SupervisorState {
     myself: Mailbox<SupervisorMessage>,
     actors: Option<ShardActors>,
     restarts: Restarts,
-    /// The conversation ID at which the next periodic consistency check of the state continues.
+    /// The conversation ID where the last periodic consistency check stopped. The next check resumes from here.
     checked_until: ConversationId,
 }
 
@@ -168,7 +168,7 @@ impl ShardSupervisor {
         }
     }
 
-    /// Starts the actor of a conversation or an agent and sends it the current listener counts.
+    /// Starts the actor of a conversation or an agent and sends it each node's current subscriber count.
     async fn start_followed(&self, tenant: TenantId, followed: Followed, state: &mut SupervisorState) {
         let (supervisor, myself) = (state.myself.actor().get_cell(), state.myself.clone());
         let Some(actors) = &mut state.actors else { return };

@@ -20,19 +20,19 @@ use crate::store::applied_events::EventFeedUpdate;
 pub enum SupervisorMessage {
     /// The shard's leader or term changed.
     Leadership(Leadership),
-    /// Applied events, or a request to restart the actors from the state.
+    /// The events of newly applied log entries, or a request to rebuild the actors from the replicated state.
     Feed(EventFeedUpdate),
-    /// A node's report of the conversations and agents that its sockets follow.
+    /// A node's report of the conversations and agents that its clients subscribe to.
     Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
-    /// A typing indicator to relay to a conversation's listeners.
+    /// A typing indicator to relay to the clients that subscribe to a conversation.
     Typing(TypingFrame),
-    /// A WebRTC signaling message to relay to a conversation's listeners.
+    /// A WebRTC signaling message to relay to the clients that subscribe to a conversation.
     Signal(SignalFrame),
     /// A side effect for a conversation's actor.
     Effect(TenantId, ConversationId, Effect),
-    /// The backoff after the failure of a conversation's actor has passed.
+    /// The restart delay of a conversation's failed actor has passed, so the actor can be restarted.
     RestartConversation(TenantId, ConversationId),
-    /// A conversation's actor has no listeners or effects and can be stopped.
+    /// A conversation's actor has no subscribers or pending side effects and can be stopped.
     ConversationIdle(TenantId, ConversationId),
     /// An agent has no connections, so the agent's actor can be stopped.
     AgentIdle(TenantId, AgentId),
@@ -45,7 +45,8 @@ pub enum SupervisorMessage {
     Tick,
 }
 
-/// A side effect that is queued for a conversation's actor. If it is dropped before it runs, the sink submits it again.
+/// A side effect, such as a webhook delivery, that is queued for a conversation's actor. If it is dropped before it
+/// runs, the caller submits it again.
 pub struct Effect {
     /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
     pub(super) destination: Arc<ResourceId>,

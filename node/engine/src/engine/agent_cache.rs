@@ -18,15 +18,16 @@ use tokio::sync::Notify;
 use crate::engine::Engine;
 use crate::rpc::{PermissionsVersion, RIGHTS};
 
-/// The interval between polls of the leaders. It lets a revoked permission take effect within a second.
+/// How often shard leaders are polled for changes to agents. It is short enough for a revoked permission to take effect
+/// within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
-/// The idle time after which a tenant's entry is evicted.
+/// How long a tenant's cached agents may go unused before they are evicted.
 const CACHE_TTL: Duration = Duration::from_secs(600);
 
 pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
 
-/// The cached agents, by tenant.
+/// A cache of agent settings for the tenants that have no replica on this node.
 #[derive(Default)]
 pub(crate) struct AgentCache {
     by_tenant: Mutex<HashMap<TenantId, TenantAgents>>,
@@ -35,7 +36,8 @@ pub(crate) struct AgentCache {
 
 struct TenantAgents {
     agents: Agents,
-    /// The leader that supplied the agents, and its permissions version at that time.
+    /// The node that supplied the cached agents, and its permissions version at that time. If either changes, the
+    /// agents are reloaded.
     mark: Option<(NodeId, PermissionsVersion)>,
     used: Instant,
 }

@@ -17,7 +17,7 @@ use crate::query::{
 use crate::replicas::Replicas;
 use crate::store::state_machine::SharedState;
 
-/// One tenant's replica and queue manager on the shard's leader.
+/// The context for running one tenant's queries on the shard's leader, where the tenant's queue manager is available.
 pub(super) struct Leader<'a> {
     pub shards: &'a Shards,
     pub replicas: &'a Replicas,
@@ -27,7 +27,7 @@ pub(super) struct Leader<'a> {
 }
 
 impl Leader<'_> {
-    /// Executes a query of any class.
+    /// Executes any query, whether it needs the queue manager or only the local replica.
     pub(super) async fn execute(&self, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let Some(leader_query) = query.to_leader_query() else {
             return self.read(|replica| query.execute(replica));

@@ -30,9 +30,10 @@ use crate::executor::list_resources;
 use crate::query::feedback::SURVEY_INVITATION;
 use crate::rpc::REDACTION_RULES;
 
-/// How long a node without a replica trusts its cached rules. It may have missed the broadcast of a change.
+/// How long a node without a replica uses its cached redaction rules before reloading them. The expiry covers a missed
+/// change notification.
 const CACHE_TTL: Duration = Duration::from_secs(1);
-/// How long a node may take to reload changed rules.
+/// How long to wait for another node to confirm that it has reloaded changed redaction rules.
 const BROADCAST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of redaction rules and the version of the newest. Every change to the rules changes this pair.
@@ -46,8 +47,8 @@ struct Known {
     redaction_rules: Arc<Redactor>,
     mark: RulesVersion,
     asked: Instant,
-    /// The version of the tenant's configuration resources at which the local replica last confirmed that these cached
-    /// rules are current.
+    /// The tenant's configuration version when these cached rules were last found to be current. The check is skipped
+    /// until that version changes.
     held_at: AtomicU64,
 }
 
@@ -168,7 +169,7 @@ impl Engine {
         holds.then(|| known.redaction_rules.clone())
     }
 
-    /// Loads the rules behind a read barrier, because the local replica may lag, and caches them.
+    /// Loads the tenant's redaction rules with a linearizable read and caches them.
     async fn load_redaction_rules(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
         let resources = list_resources(self, tenant, RedactionRule::KIND).await?;
@@ -201,7 +202,7 @@ impl Engine {
         }
     }
 
-    /// Makes every node reload the tenant's rules. That includes this node, whose replica may lag.
+    /// Tells every node to reload the tenant's redaction rules. This node is included, because its replica may lag.
     pub(super) async fn broadcast_redaction_rules(&self, tenant: TenantId) {
         let tell = async |node| {
             let told = self

@@ -9,9 +9,10 @@ use routing::state::Tenant;
 
 use crate::query::RoutingExplanation;
 
-/// Explains why a conversation is still waiting if `waiting` is set. Otherwise explains its assignment, and why the
-/// agent in `asked`, if any, was not chosen. `now_ms` is the current time according to the replicated log, in Unix
-/// milliseconds.
+/// Explains a conversation's routing. If `waiting` is set, explains why the conversation is still waiting. Otherwise
+/// explains why its agent was chosen and, if `asked` names another agent, why that one was not.
+///
+/// `now_ms` is the current time according to the replicated log, in Unix milliseconds.
 pub(crate) fn explain_routing(
     tenant: &Tenant,
     now_ms: Millis,

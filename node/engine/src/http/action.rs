@@ -71,7 +71,8 @@ impl ActionContext {
         self.state.execute(&self.identity, self.key, frame).await
     }
 
-    /// Commits a command that has no WebSocket frame. It does not check access, so call [`Self::authorize`] first.
+    /// Commits a command that has no equivalent in the WebSocket protocol. It does not check access, so call
+    /// [`Self::authorize`] first.
     ///
     /// # Errors
     /// Returns an error if the command is rejected or the cluster is unavailable.

@@ -35,7 +35,8 @@ pub fn moment<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     Ok(ms)
 }
 
-/// Deserializes an optional integer query parameter within the range that the OpenAPI description declares.
+/// Deserializes an optional integer query parameter and enforces the range that the OpenAPI document declares for
+/// integers.
 ///
 /// # Errors
 /// Returns an error if the value is not an unsigned integer or exceeds [`JSON_WHOLE_MAX`].
@@ -116,8 +117,8 @@ async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     }
 }
 
-/// Returns the time allowed for receiving a body of this size: [`BODY_DEADLINE`] for each [`REQUEST_MAX_BYTES`],
-/// rounded up.
+/// Returns the timeout for receiving a request body of `bytes` bytes. It allows one [`BODY_DEADLINE`] per
+/// [`REQUEST_MAX_BYTES`] of data, rounded up.
 pub fn deadline(bytes: usize) -> Duration {
     BODY_DEADLINE * u32::try_from(bytes.div_ceil(REQUEST_MAX_BYTES).max(1)).unwrap_or(u32::MAX)
 }
@@ -183,7 +184,8 @@ fn parse_tree(bytes: &[u8]) -> Result<Item, Problem> {
     })
 }
 
-/// Maps a serde error message to an error code by its prefix. `serde::de::Error` defines the prefixes.
+/// Returns the API error code for a serde error message. It matches the standard message prefixes of
+/// `serde::de::Error`.
 fn error_code(text: &str) -> &'static str {
     const SERDE_ERROR_PREFIXES: [(&str, &str); 7] = [
         ("unknown field", "unknown_field"),

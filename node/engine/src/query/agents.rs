@@ -25,11 +25,11 @@ pub struct AgentRecord {
     pub settings: Arc<AgentSettings>,
     /// The current presence.
     pub presence: Presence,
-    /// The number of conversations that the agent holds, per channel.
+    /// The number of conversations that the agent is handling on each channel.
     pub load: BTreeMap<Channel, u16>,
-    /// The capacity units that the agent's conversations occupy.
+    /// How much of the agent's capacity is in use, in capacity units.
     pub used: u32,
-    /// The sequence number of the last item in the agent's stream.
+    /// The sequence number of the agent's most recent notification.
     pub agent_seq: u64,
 }
 
@@ -74,7 +74,7 @@ impl AgentByName {
 /// Returns a page of agents, ordered by ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Agents {
-    /// The last ID of the previous page.
+    /// The ID of the last agent on the previous page, or `None` for the first page.
     pub after: Option<AgentId>,
     /// The maximum page size.
     pub limit: usize,
@@ -95,11 +95,11 @@ impl Agents {
 /// Returns a page of the agents that match a search text, ordered by ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SearchAgents {
-    /// The search text. See [`matches_search`].
+    /// The text to match against agent names and IDs. See [`matches_search`].
     pub name: String,
     /// Whether to include only available agents.
     pub available: bool,
-    /// The last ID of the previous page.
+    /// The ID of the last agent on the previous page, or `None` for the first page.
     pub after: Option<AgentId>,
     /// The maximum page size.
     pub limit: usize,
@@ -127,24 +127,25 @@ pub fn matches_search(search: &str, name: &str, id: impl ToString) -> bool {
     search.is_empty() || name.to_lowercase().contains(&search.to_lowercase()) || id.to_string() == search
 }
 
-/// Returns an agent's stream after a cursor, and a snapshot of the agent's conversations.
+/// Returns an agent's notifications after a given sequence number, and a snapshot of the agent's conversations.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AgentEvents {
-    /// The agent whose stream is read.
+    /// The agent whose notifications are returned.
     pub agent: AgentId,
-    /// The sequence number of the last known item. `u64::MAX` returns only the snapshot.
+    /// The sequence number of the last notification that the caller has seen. Pass `u64::MAX` to get only the snapshot
+    /// of conversations.
     pub after: u64,
 }
 
-/// The output of [`AgentEvents`]: an agent's new stream items and current conversations.
+/// The output of [`AgentEvents`]: an agent's new notifications and current conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentStream {
-    /// All items after the cursor. Empty if `gap` is set.
+    /// The notifications after the requested sequence number. Empty if `gap` is set.
     pub items: Vec<AgentItem>,
     /// Whether the requested cursor is outside the range of retained notifications. The caller then starts over from
     /// the snapshot of conversations in `desk`.
     pub gap: bool,
-    /// The sequence number of the last item in the stream.
+    /// The sequence number of the agent's most recent notification.
     pub agent_seq: u64,
     /// The current presence.
     pub presence: Presence,
@@ -157,7 +158,8 @@ impl AgentEvents {
         replica.with_tenant(|tenant| self.read(tenant))
     }
 
-    /// Returns the agent's stream and conversations directly from a tenant's state, without a read barrier.
+    /// Returns the agent's notifications and conversations directly from a tenant's in-memory state, which may be
+    /// stale.
     pub fn read(&self, tenant: &Tenant) -> AgentStream {
         let view = tenant.agent(self.agent);
         let (agent_seq, presence) = view.map_or((0, Presence::Offline), |view| (view.agent_seq, view.presence));
@@ -176,7 +178,7 @@ impl AgentEvents {
     }
 }
 
-/// Returns an agent's mentions, oldest first.
+/// Returns the places where an agent was mentioned in conversations, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Mentions(pub AgentId);
 
@@ -186,7 +188,7 @@ impl Mentions {
     }
 }
 
-/// Returns the presence changes of a period in order, as `(agent, time, new presence)`.
+/// Returns the agents' presence changes during a period, oldest first, as `(agent, time, new presence)`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PresenceChanges {
     /// The start of the period in Unix milliseconds, inclusive.

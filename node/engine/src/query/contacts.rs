@@ -10,7 +10,7 @@ use super::customers::Profile;
 use super::page::page_of;
 use super::replica::{Replica, internal};
 
-/// Returns the contact that a customer ID belongs to, with the data of all merged IDs.
+/// Returns the contact that a customer ID belongs to, including the data of every customer ID merged into that contact.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Contact(pub CustomerId);
 
@@ -23,7 +23,7 @@ impl Contact {
 /// Returns a page of contacts, in an arbitrary but stable order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Contacts {
-    /// The last ID of the previous page.
+    /// The customer ID of the last contact on the previous page, or `None` for the first page.
     pub after: Option<CustomerId>,
     /// The maximum page size.
     pub limit: usize,
@@ -56,7 +56,7 @@ impl ContactsByAddress {
 pub struct ContactHistory {
     /// The contact's customer IDs, including merged ones.
     pub customers: Vec<CustomerId>,
-    /// The last ID of the previous page.
+    /// The ID of the last conversation on the previous page, or `None` for the first page.
     pub before: Option<ConversationId>,
     /// The maximum page size.
     pub limit: usize,

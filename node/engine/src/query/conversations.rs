@@ -27,7 +27,7 @@ impl Conversation {
 pub struct Conversations {
     /// The conversations to include.
     pub filter: ConversationFilter,
-    /// The last ID of the previous page.
+    /// The ID of the last conversation on the previous page, or `None` for the first page.
     pub after: Option<ConversationId>,
     /// The maximum page size.
     pub limit: usize,
@@ -42,7 +42,7 @@ pub enum ConversationFilter {
     Customer(CustomerId),
     /// The conversations that an agent is involved in, for example as assignee, offer recipient or participant.
     Agent(AgentId),
-    /// The conversations that are waiting or offered in a queue.
+    /// The conversations in a queue that are waiting for an agent or are being offered to one.
     Queue(QueueId),
 }
 
@@ -77,7 +77,7 @@ pub struct ClosedConversations {
     pub from_ms: Millis,
     /// The end of the period in Unix milliseconds, exclusive.
     pub until_ms: Millis,
-    /// The last ID of the previous page.
+    /// The ID of the last conversation on the previous page, or `None` for the first page.
     pub after: Option<ConversationId>,
     /// The maximum page size.
     pub limit: usize,
@@ -125,7 +125,7 @@ pub fn dated_from(at_ms: Millis) -> ConversationId {
 pub struct Entries {
     /// The conversation to read.
     pub conversation: ConversationId,
-    /// The last sequence number of the previous page, or 0.
+    /// The sequence number of the last entry on the previous page, or 0 for the first page.
     pub after: Seq,
     /// The maximum page size.
     pub limit: usize,

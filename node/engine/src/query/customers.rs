@@ -46,7 +46,7 @@ impl Paged for Profile {
     }
 }
 
-/// The accumulated updates of one customer ID.
+/// The contact data of one customer ID, built by replaying its stored updates.
 #[derive(Default)]
 struct ContactFacts {
     fields: BTreeMap<String, Value>,
@@ -95,7 +95,7 @@ impl ContactFacts {
     }
 }
 
-/// A reader of one tenant's contact rows.
+/// Reads and decrypts one tenant's contact data from the row store.
 pub(crate) struct CustomerRows<'a> {
     pub rows: &'a dyn RowStore,
     pub decryptor: &'a Decryptor,
@@ -133,7 +133,7 @@ impl CustomerRows<'_> {
         self.decryptor.keys().customer(customer)
     }
 
-    /// Returns the customer ID for a customer number, or `None` if the customer was erased.
+    /// Returns the customer ID whose hash is `number`, or `None` if the customer was erased.
     pub(crate) fn whose(&self, number: CustomerNumber) -> io::Result<Option<CustomerId>> {
         let from = customer_key(self.tenant, number);
         let first = self
@@ -200,7 +200,7 @@ impl CustomerRows<'_> {
         Ok(Some(profile))
     }
 
-    /// Returns the newest conversation that this customer ID started.
+    /// Returns the newest conversation started by the customer with this ID.
     fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())
     }
@@ -221,7 +221,7 @@ impl CustomerRows<'_> {
         Ok(found.iter().filter_map(id).collect())
     }
 
-    /// Returns the conversations that these customer IDs started, newest first.
+    /// Returns the conversations started under any of the given customer IDs, newest first.
     pub(crate) fn history(
         &self,
         customers: &[CustomerId],

@@ -1,4 +1,4 @@
-//! Reads ratings, survey answers and orders from their rows.
+//! Reads customer feedback (ratings, survey answers and orders) from the row store.
 
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
@@ -14,13 +14,14 @@ use serde::{Deserialize, Serialize};
 use super::{Paged, internal, page_read};
 use crate::store::tables::{Decryptor, FEEDBACK, feedback_key};
 
-/// The conversation attribute that counts as a topic in addition to the tags.
+/// The name of the conversation attribute that holds a topic. Feedback reports treat its value like one of the
+/// conversation's tags.
 const TOPIC: &str = "topic";
 
 /// The position of a feedback row, as `(conversation, number)`. The number identifies the rating, survey or order.
 pub type Position = (ConversationId, u64);
 
-/// A rating, survey response or order, with the conversation properties by which reports group it.
+/// A rating, survey response or order, together with the details of its conversation that reports use for grouping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackRow {
     /// The rating, survey response or order.

@@ -31,12 +31,12 @@ impl File {
     }
 }
 
-/// Returns one part of a file that is stored in the cluster.
+/// Returns one chunk of the content of a file that is stored in the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FilePart {
     /// The file to read from.
     pub file: FileId,
-    /// The byte offset at which the part starts.
+    /// The byte offset of the chunk within the file.
     pub offset: u64,
 }
 

@@ -21,12 +21,12 @@ pub struct Explain {
 /// An explanation of how a conversation was routed or why it is waiting, as returned by [`Explain`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoutingExplanation {
-    /// The recorded decision, if the conversation was routed.
+    /// The recorded reasons for the routing decision, or `None` if the conversation has not been routed.
     pub decided: Option<Arc<Explanation>>,
     /// The position in the queue, starting at 1, if the conversation is waiting.
     pub position: Option<u64>,
-    /// Each routing requirement with the number of agents that it excludes. If the query names an agent, the
-    /// requirements that this agent fails, each with a count of 1.
+    /// The routing requirements, each with the number of agents that it rules out. If the query names an agent, lists
+    /// only the requirements that this agent fails, each with a count of 1.
     pub removed: Vec<(String, u32)>,
     /// A one-sentence summary.
     pub summary: String,
@@ -60,7 +60,7 @@ impl From<WaitStatus> for Waiting {
     }
 }
 
-/// Predicts the queue and the wait of a conversation that would start now.
+/// Predicts which queue a new conversation would enter if it started now, and how long it would wait.
 ///
 /// Counts only agents who serve the channel and meet the classification's requirements.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, read_plain
 /// Returns a page of the event feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Feed {
-    /// The number of the last known event, or 0.
+    /// The sequence number of the last event that the caller has seen, or 0 to start from the beginning.
     pub after: u64,
     /// The maximum page size.
     pub limit: usize,
@@ -66,7 +66,7 @@ impl Feed {
     }
 }
 
-/// Decodes a feed row and adds the personal data, which is stored elsewhere so that it can be erased.
+/// Decodes a stored feed event and fills in its personal data. That data is stored separately so that it can be erased.
 fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedRecord, EngineError> {
     let (at_ms, mut item, contact): (Millis, FeedItem, Option<CustomerNumber>) = read_plain(row).map_err(internal)?;
     let mut entry = None;
@@ -98,7 +98,7 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
 /// Returns a page of the audit log, one JSON line per record.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AuditLog {
-    /// The number of the last known record, or 0.
+    /// The sequence number of the last audit record that the caller has seen, or 0 to start from the beginning.
     pub after: u64,
     /// The maximum page size.
     pub limit: usize,

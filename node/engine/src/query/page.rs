@@ -8,10 +8,10 @@ use routing::event::{ConversationView, Entry, EntryKind};
 use routing::resources::ResourceVersion;
 use runtime::limits::PAGE_TEXT_BYTES;
 
-/// A row of a paginated output.
+/// A row in the output of a paginated query.
 ///
-/// A page ends at its row limit, or with the row at which its text reaches [`PAGE_TEXT_BYTES`]. Every page therefore fits
-/// into one frame between nodes.
+/// A page ends when it reaches its row limit or its total text reaches [`PAGE_TEXT_BYTES`]. This keeps every page small
+/// enough for one message between nodes.
 pub trait Paged {
     /// Returns the size of the row's variable-length text, in bytes.
     fn text_bytes(&self) -> usize;
@@ -23,10 +23,10 @@ pub fn page_of<T: Paged>(rows: impl Iterator<Item = T>, limit: usize) -> Vec<T> 
     page
 }
 
-/// Collects the first page of `rows`, without reading any row after it.
+/// Collects one page from an iterator of fallible rows, and stops reading as soon as the page is full.
 ///
 /// # Errors
-/// Returns the first error within the page.
+/// Returns the first error that the iterator yields before the page is full.
 pub fn page_read<T: Paged, E>(rows: impl Iterator<Item = Result<T, E>>, limit: usize) -> Result<Vec<T>, E> {
     let mut page = Vec::new();
     let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! The data that a query reads.
+//! Read access to one tenant's in-memory state and stored rows, for use by queries.
 
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
@@ -26,7 +26,7 @@ pub struct Replica<'a> {
 }
 
 impl<'a> Replica<'a> {
-    /// Opens a tenant for reading, with the encryption keys that it has now.
+    /// Creates a read view of a tenant, using the tenant's current encryption keys.
     ///
     /// # Errors
     /// Returns [`EngineError::UnknownTenant`] if the state has no such tenant.
@@ -55,7 +55,7 @@ impl<'a> Replica<'a> {
         Q::unwrap_output(query.execute(self)?)
     }
 
-    /// Calls `read` under the state's read lock.
+    /// Calls `read` with the tenant's in-memory state while holding the shard's read lock.
     pub(crate) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
         let state = self.state.read();
         state.tenant(self.tenant).map(read).ok_or(EngineError::UnknownTenant)
@@ -76,7 +76,7 @@ impl<'a> Replica<'a> {
         self.rows.scan(self.shard, table, from, until, limit).map_err(internal)
     }
 
-    /// Reads and decrypts a row of a conversation. Returns `None` if the row is missing or erased.
+    /// Reads a stored row and decrypts it with its conversation's key. Returns `None` if the row is missing or erased.
     pub(super) fn conversation_row<T: DeserializeOwned>(
         &self,
         conversation: ConversationId,
@@ -89,7 +89,7 @@ impl<'a> Replica<'a> {
         }
     }
 
-    /// Looks for a conversation in the state, then in the archive.
+    /// Returns a conversation from the in-memory state or, if it is not there, from the archive.
     pub(crate) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
         match self.with_tenant(|tenant| tenant.conversation(id))? {
             Some(view) => Ok(Some(view)),
@@ -107,7 +107,7 @@ impl<'a> Replica<'a> {
     }
 }
 
-/// Converts a storage error.
+/// Wraps a storage I/O error as an internal engine error.
 pub(crate) fn internal(error: std::io::Error) -> EngineError {
     EngineError::Internal(error.to_string())
 }

@@ -31,7 +31,8 @@ impl LiveMetrics {
     }
 }
 
-/// Returns a wallboard snapshot of a tenant's queues, agents and longest waits.
+/// Returns a snapshot for the supervisors' live dashboard (the wallboard): a tenant's queues, agents and
+/// longest-waiting conversations.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Wallboard {
     /// The caller's time in Unix milliseconds. It is needed because the log's clock does not advance while the shard is

@@ -10,7 +10,7 @@ use super::page::page_read;
 use super::replica::{Replica, internal};
 use crate::store::tables::{RESOURCES, read_plain, resource_key};
 
-/// Returns one version of a resource.
+/// Returns one version of a configuration resource, such as a webhook.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Resource {
     /// The resource's kind and name.
@@ -34,7 +34,7 @@ impl Resource {
 pub struct Resources {
     /// The kind, such as `webhook`.
     pub kind: String,
-    /// The last name of the previous page, or the empty string.
+    /// The name of the last resource on the previous page, or an empty string for the first page.
     pub after: String,
     /// The maximum page size.
     pub limit: usize,
@@ -51,7 +51,7 @@ impl Resources {
 pub struct ResourceVersions {
     /// The resource's kind and name.
     pub id: ResourceId,
-    /// The last version of the previous page, or 0.
+    /// The last version number on the previous page, or 0 for the first page.
     pub after: u64,
     /// The maximum page size.
     pub limit: usize,

@@ -17,8 +17,8 @@ use super::replica::Replica;
 /// Searches transcripts, newest first. The search stops after a time limit and returns a cursor for continuing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Search {
-    /// The search words, all of which must occur in a conversation. If there are none, every conversation matches, with
-    /// the customer's closing comment as its excerpt.
+    /// The words to search for, all of which must occur in a conversation. An empty search matches every conversation
+    /// and uses the customer's closing comment as the excerpt.
     pub text: String,
     /// The cursor from the previous result. Only conversations that started before this one are searched.
     pub before: Option<ConversationId>,
@@ -49,7 +49,8 @@ pub struct SearchScope {
     pub agent: AgentId,
     /// The conversations that the agent is involved in now.
     pub conversations: BTreeSet<ConversationId>,
-    /// All IDs of the customers that the agent serves now.
+    /// The IDs of the customers that the agent is currently serving, including merged IDs. The agent may read their
+    /// closed conversations.
     pub customers: BTreeSet<CustomerId>,
 }
 
@@ -78,7 +79,7 @@ pub struct SearchResult {
 pub struct SearchHit {
     /// The matching conversation.
     pub view: ConversationView,
-    /// The matching entries, those with the most search words first.
+    /// Excerpts from the matching transcript entries. Entries that contain more of the search words come first.
     pub excerpts: Vec<Excerpt>,
 }
 

@@ -29,8 +29,7 @@ pub struct QueueRecord {
     pub settings: Arc<QueueSettings>,
     /// The number of waiting conversations.
     pub waiting: u64,
-    /// The time at which the oldest waiting conversation started to wait, in Unix milliseconds. `None` if the queue is
-    /// empty.
+    /// When the longest-waiting conversation began waiting, in Unix milliseconds. `None` if the queue is empty.
     pub oldest_since_ms: Option<Millis>,
 }
 
@@ -58,7 +57,7 @@ impl Skills {
     }
 }
 
-/// Returns everything that is needed to classify a new conversation.
+/// Returns the rules and resources that determine a new conversation's queues, priority and retention period.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rules;
 
@@ -67,11 +66,11 @@ pub struct Rules;
 pub struct RuleSet {
     /// The routing rules, in order.
     pub rules: Vec<Rule>,
-    /// The classification to use if no rule matches.
+    /// The queues, priority and requirements to use if no routing rule matches.
     pub fallback: Option<Classification>,
     /// The retention rules, ordered by name.
     pub retention: Vec<ResourceVersion>,
-    /// The tenant's assistant resource, if any. With several, the first by name.
+    /// The configuration of the tenant's AI assistant, if any. If there are several, this is the first by name.
     pub assistant: Option<ResourceVersion>,
 }
 
@@ -155,15 +154,15 @@ pub struct PolicyVersions;
 pub struct PolicyVersionRecord {
     /// The version number, starting at 1.
     pub version: u64,
-    /// The log index at which the version became active.
+    /// The index of the Raft log entry that activated this policy version.
     pub index: u64,
     /// The time at which the version became active, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The author, if the command named one.
+    /// Who created this policy version, if known.
     pub by: Option<Principal>,
     /// The author's note.
     pub note: String,
-    /// The changed parts, such as `queue support` or `rules`.
+    /// The parts of the policy that this version changed, such as `queue support` or `rules`.
     pub changed: Vec<String>,
 }
 

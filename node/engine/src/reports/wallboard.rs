@@ -1,5 +1,5 @@
-//! Builds the wallboard of current queues, agents and longest waits. The cost depends on the number of agents and
-//! queues, and not on the backlog.
+//! Builds the wallboard, a live dashboard of queues, agents and the longest-waiting conversations. The cost grows with
+//! the number of agents and queues, but not with the backlog.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub struct WallboardSnapshot {
     pub counts: BoardCounts,
     /// The current status of each queue, in the same order as `live.queues`.
     pub queues: Vec<WallboardQueue>,
-    /// Up to [`WALLBOARD_AGENTS_MAX`] agents. Offline agents are left out first.
+    /// The tenant's agents, up to [`WALLBOARD_AGENTS_MAX`]. If there are more, offline agents are omitted first.
     pub agents: Vec<BoardAgent>,
     /// The longest-waiting conversations, longest first. At most [`WALLBOARD_LONGEST_WAITS`].
     pub longest: Vec<BoardWaiting>,

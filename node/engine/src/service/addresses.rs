@@ -1,4 +1,5 @@
-//! Customer addresses on channels.
+//! Normalizes customer addresses, such as email addresses and phone numbers, and resolves the recipients of outbound
+//! conversations.
 
 use async_trait::async_trait;
 use policy::resources::ChannelAccount;
@@ -13,7 +14,7 @@ use utoipa::ToSchema;
 use super::AppState;
 use super::commands::Start;
 
-/// Trims and lowercases an email address. Other addresses are returned unchanged.
+/// Trims and lowercases an email address. An address without `@`, such as a phone number, is returned unchanged.
 pub fn normalize_email(address: String) -> String {
     match address.contains('@') {
         true => address.trim().to_lowercase(),
@@ -48,7 +49,7 @@ pub struct Destination {
     pub external: bool,
 }
 
-/// The account and address that a new conversation's messages are sent to.
+/// The resolved destination of an outbound conversation: the customer's address and the channel account to send from.
 pub struct Recipient {
     /// The channel account to send from and the customer's address.
     pub reach: ChannelAddress,
@@ -56,8 +57,8 @@ pub struct Recipient {
     pub is_new: bool,
 }
 
-/// The operations on channel drivers that the API needs. The channels feature installs an implementation as an
-/// `Arc<dyn ChannelDrivers>`.
+/// The interface through which the API validates channel accounts and resolves customer addresses. The channels feature
+/// installs an implementation as an `Arc<dyn ChannelDrivers>`.
 #[async_trait]
 pub trait ChannelDrivers: Send + Sync {
     /// Checks an account's driver options before the account is saved. `at` is the account's JSON pointer in the
@@ -67,14 +68,14 @@ pub trait ChannelDrivers: Send + Sync {
     /// Returns `unknown_driver` or `invalid_value` (422) if the driver or its options are invalid.
     fn validate(&self, account: &ChannelAccount, at: &str) -> Result<(), Problem>;
 
-    /// Returns `address` in the form in which the account's inbound messages carry it.
+    /// Normalizes `address` to the format used by the account's inbound messages.
     fn normalize_address(&self, account: &ChannelAccount, address: String) -> String;
 
-    /// Resolves the destination `to` of a new outbound conversation. Returns `None` if the conversation needs no
-    /// channel account: a web chat, a callback, or `to.external`.
+    /// Resolves the destination `to` of a new outbound conversation. Returns `None` if no channel account is needed:
+    /// for a web chat, for a callback, or when `to.external` is set.
     ///
-    /// Also replaces a merged customer ID in `start` with the primary one, and copies the subject to where the mailer
-    /// reads it.
+    /// Also updates `start`: a merged customer ID is replaced with the primary one, and the subject is copied for use
+    /// in outgoing email.
     ///
     /// # Errors
     /// Returns `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address`
@@ -88,8 +89,8 @@ pub trait ChannelDrivers: Send + Sync {
         to: Destination,
     ) -> Result<Option<Recipient>, Problem>;
 
-    /// Returns the address to send to. A new address is first saved to the customer's profile, so that replies and
-    /// receipts find the conversation.
+    /// Saves the recipient's address to the customer's profile if it is new, and returns the address. This allows
+    /// replies and delivery receipts to be matched to the conversation.
     ///
     /// # Errors
     /// Returns an error if the address cannot be saved.

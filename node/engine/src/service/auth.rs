@@ -40,15 +40,17 @@ pub struct VerifiedToken {
     pub role: Role,
     /// The `sub` claim: a customer's ID, or an agent's name or ID.
     pub subject: String,
-    /// The agent's ID, if `sub` is one (`agt_…`). Otherwise the caller must look the agent up by name.
+    /// The agent's ID, if the `sub` claim is an agent ID (`agt_…`). Otherwise the agent must be looked up by name.
     pub agent: Option<AgentId>,
     /// The trusted values in the `attributes` claim. They are copied to the conversations that a customer starts.
     pub attributes: Attributes,
     /// A web origin that may use the token, in addition to the configured origins.
     pub origin: Option<String>,
-    /// The token's expiry time, in Unix seconds. A WebSocket is then closed with code 1008.
+    /// The token's expiry time, in Unix seconds. WebSocket connections that use the token are closed with code 1008 at
+    /// that time.
     pub expires_at_s: u64,
-    /// The key that signed the token. A WebSocket is closed when that key is replaced or removed.
+    /// The key that signed the token. WebSocket connections that use the token are closed when that key is replaced or
+    /// removed.
     pub signed_by: SignedBy,
 }
 
@@ -57,7 +59,7 @@ pub struct VerifiedToken {
 pub struct SignedBy {
     /// The key's ID, from the token's `kid` header.
     pub kid: String,
-    /// A fingerprint that distinguishes keys with the same ID without holding their material.
+    /// A fingerprint of the key. It reveals that a key was replaced under the same ID, without storing the secret.
     mark: u64,
 }
 
@@ -77,7 +79,7 @@ impl SignedBy {
     }
 }
 
-/// The reason that a token or admin API key was rejected. The messages reveal nothing about the keys.
+/// The reason that a token or admin API key was rejected. The error messages reveal nothing about the configured keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
     /// The request has no credentials.
@@ -348,8 +350,8 @@ fn jwt_algorithm(algorithm: KeyAlgorithm) -> Algorithm {
 /// The name and SHA-256 digest of each API key.
 type Digests = Vec<(String, [u8; 32])>;
 
-/// The admin API keys. They are stored as digests, so that comparisons take constant time regardless of length. Clones
-/// share the same set.
+/// The set of admin API keys. Only their SHA-256 digests are stored, which lets comparisons take constant time
+/// regardless of key length. Clones share the same set.
 #[derive(Clone)]
 pub struct AdminKeys {
     digests: Arc<RwLock<Digests>>,

@@ -1,4 +1,5 @@
-//! Predicts the opening hours, staffing and wait for a customer who starts a conversation now.
+//! Predicts what a customer would find on starting a conversation now: whether the queue is open and staffed, and how
+//! long the wait is.
 
 use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
@@ -52,8 +53,8 @@ impl From<QueueAvailability> for Availability {
     }
 }
 
-/// Predicts the availability for a conversation that the calling customer would start now with this channel and these
-/// attributes.
+/// Predicts whether the calling customer could be served now, and after what wait, given a new conversation's channel
+/// and attributes.
 ///
 /// # Errors
 /// Returns `forbidden` (403) if the caller is not a customer. Also fails if the attributes are not permitted, the

@@ -1,4 +1,4 @@
-//! The traits through which routes use the rest of the node, so that they can be tested without a cluster.
+//! Traits that separate the HTTP handlers from the rest of the node, so that handlers can be tested without a cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,12 +77,13 @@ pub trait Backend: CommandExecutor {
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
     /// Returns this node's view of the cluster's members and shards.
     fn status(&self) -> ClusterStatus;
-    /// Returns a conversation from the local replica without a read barrier, or `None` if it is not available locally.
+    /// Returns a possibly stale copy of a conversation from the local replica, or `None` if it is not available
+    /// locally.
     fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
         None
     }
-    /// Waits until the tenant's feed may have events after the number `_after`. Returns `false` if waiting is not
-    /// possible.
+    /// Waits until the tenant's event feed may have events after sequence number `_after`. Returns `false` if waiting
+    /// is not possible.
     async fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> bool {
         false
     }
@@ -108,7 +109,8 @@ pub trait Backend: CommandExecutor {
     /// # Errors
     /// Returns an error if a node does not support the version or does not respond in time.
     async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError>;
-    /// Starts a backup of a shard with the rows written after log index `after`. Pass 0 for a full backup.
+    /// Starts a backup of a shard that includes only the rows written after log index `after`. Pass 0 for a full
+    /// backup.
     ///
     /// # Errors
     /// Returns an error if this node has no up-to-date replica of the shard or the snapshot fails.

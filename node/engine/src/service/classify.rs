@@ -18,7 +18,8 @@ use crate::executor::CommandExecutor;
 use crate::metadata::ClusterMetadata;
 use crate::query;
 
-/// A hook that labels a new conversation before the rules run. A feature installs it as an `Arc<dyn Labeler>`.
+/// A hook that adds attributes, such as language and intent, to a new conversation before the routing rules run. A
+/// feature installs it as an `Arc<dyn Labeler>`.
 ///
 /// It is called only for tenants that have an `assistant` resource.
 #[async_trait]
@@ -35,8 +36,8 @@ pub trait Labeler: Send + Sync {
         start: &mut Start,
     ) -> Result<(), Problem>;
 
-    /// Raises the priority that the routing rules chose, if the labels that [`Self::label`] added to the conversation
-    /// require escalation.
+    /// Raises a new conversation's priority if the attributes added by [`Self::label`] call for escalation. It runs
+    /// after the routing rules.
     fn escalate(
         &self,
         core: &dyn CommandExecutor,
@@ -47,8 +48,8 @@ pub trait Labeler: Send + Sync {
     );
 }
 
-/// Applies the tenant's routing rules to a new conversation, with the values in `wishes` overriding them. Also encodes
-/// the matching retention rule in `start.conversation`.
+/// Applies the tenant's routing rules to a new conversation. Values in `wishes` override the rules. Also embeds the
+/// number of the matching retention rule in the conversation's ID, `start.conversation`.
 ///
 /// # Errors
 /// Returns `no_queue` (422) if no queue is selected, and `too_large` (422) if there are too many queues or

@@ -28,7 +28,7 @@ use super::request_key::RequestKey;
 use crate::executor::CommandExecutor;
 use crate::query::{self, SearchScope, is_full};
 
-/// A client's request for a command, with the context that its connection already has.
+/// A client's request to perform an action, with the client's instance ID and any cached view of the conversation.
 pub struct CommandRequest {
     /// The frame that describes the requested action.
     pub frame: ClientFrame,
@@ -38,10 +38,10 @@ pub struct CommandRequest {
     pub known: Option<Arc<ConversationView>>,
 }
 
-/// The parameters of a new conversation, before it is classified.
+/// The parameters of a new conversation, before the routing rules choose its queues and priority.
 pub struct Start {
-    /// The proposed conversation ID. The receipt has a different ID if the request is a duplicate or continues an
-    /// existing conversation.
+    /// The proposed ID of the new conversation. If the request is a duplicate or continues an existing conversation,
+    /// the receipt carries that conversation's ID instead.
     pub conversation: ConversationId,
     /// The customer in the conversation.
     pub customer: CustomerId,
@@ -57,7 +57,7 @@ pub struct Start {
     pub schedule: Option<ScheduledFor>,
     /// The contact details for calling the customer back, if a callback was requested.
     pub callback: Option<String>,
-    /// The open conversation that an inbound message continues. A new conversation starts only if there is none.
+    /// Selects an open conversation for an inbound message to continue. If one matches, no new conversation is started.
     pub unless: Option<ContinueTarget>,
 }
 
@@ -123,7 +123,8 @@ impl Start {
         }
     }
 
-    /// Returns the command for a conversation that staff start, whose messages are sent to `to`.
+    /// Returns the command that starts an outbound conversation on behalf of staff. Its messages are sent to the
+    /// address `to`.
     pub fn outbound_command(self, classification: Classification, to: routing::channels::ChannelAddress) -> Command {
         Command::StartOutbound(Box::new(OutboundStart {
             to,
@@ -160,12 +161,12 @@ pub async fn view(
 
 /// Checks that the caller may read a conversation's transcript, and returns the conversation.
 ///
-/// Agents may also read closed conversations that they handled last or whose customer they are serving now. A read by a
-/// non-participant is first recorded in the audit log.
+/// An agent may also read a closed conversation if the agent was its last assignee or is currently serving its
+/// customer. A read by a non-participant is first recorded in the audit log.
 ///
 /// # Errors
 /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
-/// a query or the audit record fails.
+/// a query fails or the audit record cannot be written.
 pub async fn authorize_read(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -182,11 +183,11 @@ pub async fn authorize_read(
 }
 
 /// Checks that the caller may subscribe to a conversation's live updates, and returns the conversation. Unlike
-/// [`authorize_read`], it does not extend access to an agent's closed conversations.
+/// [`authorize_read`], it gives agents no extra access to closed conversations.
 ///
 /// # Errors
 /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
-/// the query or the audit record fails.
+/// the query fails or the audit record cannot be written.
 pub async fn authorize_follow(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -222,8 +223,8 @@ pub async fn audit_view(
     Ok(())
 }
 
-/// Returns a closed conversation if the agent handled it last or is serving its customer now, so that customers need
-/// not repeat themselves.
+/// Returns the conversation if it is closed and the calling agent was its last assignee or is currently serving its
+/// customer. Agents may read this history so that customers do not have to repeat themselves.
 async fn is_related_history(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -264,8 +265,8 @@ async fn was_last_assignee(
     }
 }
 
-/// Returns the scope of conversations that an agent may search and read. Returns `None` for supervisors and
-/// administrators, who may read everything, and for customers.
+/// Returns the conversations that the calling agent may search and read. Returns `None` for customers, and for
+/// supervisors and administrators, who may read everything.
 ///
 /// # Errors
 /// Returns an error if a query fails.
@@ -306,7 +307,7 @@ pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Comm
 
 /// Authorizes a client's frame, converts it to a command and commits it.
 ///
-/// New conversations take another path: classify them, then pass [`Start::command`] to [`submit`].
+/// Do not use this to start a conversation. Instead, apply the routing rules and pass [`Start::command`] to [`submit`].
 ///
 /// # Errors
 /// Returns `invalid_frame` (400) if the frame is not a command. Also fails if access is denied, the command is
@@ -416,8 +417,8 @@ async fn on_conversation(
     request.command(frame)
 }
 
-/// Returns the permission that a client frame requires, and the epoch that identifies the assignment, if the frame has
-/// one.
+/// Returns the permission that a client frame requires, and the frame's epoch, if any. The epoch identifies which
+/// assignment of the conversation the sender is acting on.
 fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     match frame {
         ClientFrame::Message { epoch, .. } => (Action::PostMessage, *epoch),
@@ -449,8 +450,8 @@ fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     }
 }
 
-/// Returns whether the state machine itself authorizes this frame, by comparing its sender and epoch with the
-/// conversation's current assignment.
+/// Returns whether authorization of this frame can be left to the state machine. The state machine compares the sending
+/// agent with the conversation's current assignment when it applies the command.
 fn by_author(frame: &ClientFrame) -> bool {
     matches!(
         frame,
@@ -467,8 +468,8 @@ fn by_author(frame: &ClientFrame) -> bool {
     )
 }
 
-/// Returns whether the state machine itself authorizes this frame, based on the sending agent's role in the
-/// conversation.
+/// Returns whether permission to send this frame depends only on the agent's role in the conversation. The state
+/// machine checks that role when it applies the command.
 fn by_own_name(frame: &ClientFrame) -> bool {
     matches!(
         frame,

@@ -1,7 +1,9 @@
-//! Supervision of agent actors. Each has its own restart policy, so a failing one affects neither other agents nor the shard.
+//! Supervision of agent actors. Each has its own restart policy, so a failing one affects neither other agents nor the
+//! shard.
 //!
-//! A failed actor loses its mailbox, but no notification: they are stored in the agent's stream and numbered. The supervisor gives the
-//! latest one to the next actor, and a socket that sees a gap in the numbers reads the rest from the stream.
+//! A failed actor loses its mailbox, but notifications are not lost, because they are numbered and stored in the
+//! agent's stream. The supervisor passes the latest notification to the replacement actor. A client connection that
+//! sees a gap in the numbers reads the missing ones from the stream.
 
 use std::sync::Arc;
 use std::time::Instant;

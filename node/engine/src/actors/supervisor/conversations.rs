@@ -14,7 +14,7 @@ use crate::actors::supervisor_mailbox::{Effect, SupervisorMessage, post_when_rea
 use crate::rpc::Followed;
 
 impl ShardSupervisor {
-    /// Passes an effect to its conversation's actor, which is activated if necessary.
+    /// Passes a side effect to its conversation's actor, starting the actor if necessary.
     pub(super) async fn route_effect(
         &self,
         tenant: TenantId,
@@ -58,7 +58,7 @@ impl ShardSupervisor {
 }
 
 impl ShardActors {
-    /// Schedules the restart of a failed actor, with a backoff of its own.
+    /// Schedules the restart of a failed conversation actor. Each conversation has its own backoff.
     pub(super) fn conversation_failed(
         &mut self,
         tenant: TenantId,

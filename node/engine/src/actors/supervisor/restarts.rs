@@ -38,8 +38,8 @@ impl Restarts {
 impl ShardSupervisor {
     /// Runs the supervisor, and the workers that feed it events and leadership changes, for the lifetime of the node.
     ///
-    /// If the supervisor fails, its children stop and it restarts from the state. Repeated failures transfer leadership
-    /// to another node. `started` receives the new mailbox after each start.
+    /// If the supervisor fails, its children stop and it is rebuilt from the shard's replicated state. Repeated
+    /// failures transfer leadership to another node. `started` receives the new mailbox after each start.
     pub async fn run(self, started: impl Fn(Mailbox<SupervisorMessage>)) {
         let mut restarts = Restarts::default();
         loop {

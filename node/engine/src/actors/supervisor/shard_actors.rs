@@ -1,4 +1,4 @@
-//! The actors of one leadership term, and the nodes that follow each conversation and agent.
+//! Tracks a shard's actors during one leadership term, and which nodes subscribe to each conversation and agent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,13 +32,13 @@ pub(super) enum Child {
 pub(super) struct ListeningNode {
     pub(super) incarnation: u64,
     pub(super) heard_at: Instant,
-    /// Whether a subscriber count from this node or a live update to it was lost, so that the node must register all of
-    /// its subscriptions again.
+    /// Whether the node must register all of its subscriptions again. Set when a subscriber count from the node or a
+    /// live update to it is lost.
     pub(super) stale: bool,
     pub(super) counts: HashMap<(TenantId, Followed), Listeners>,
 }
 
-/// The actors of one leadership term.
+/// The actors that run while this node leads a shard. Dropping this value stops them.
 pub(super) struct ShardActors {
     pub(super) leader: Arc<LeaderContext>,
     pub(super) consumer: Arc<Consumer>,
@@ -52,7 +52,7 @@ pub(super) struct ShardActors {
     pub(super) agent_histories: HashMap<(TenantId, AgentId), AgentHistory>,
     pub(super) children: HashMap<ActorId, Child>,
     pub(super) nodes: BTreeMap<NodeId, ListeningNode>,
-    /// The nodes that follow each conversation and agent.
+    /// The nodes that subscribe to live updates for each conversation and agent.
     pub(super) listening: HashMap<(TenantId, Followed), Vec<NodeId>>,
     pub(super) measures: EventMetrics,
 }
@@ -118,8 +118,8 @@ impl ShardActors {
         }
     }
 
-    /// Sends a node's listener count to an actor. If the mailbox is full, marks the node as stale so that it registers
-    /// again.
+    /// Tells a conversation's or agent's actor how many subscribers it has on a node. If the actor's mailbox is full,
+    /// the node is marked as needing to register its subscriptions again.
     pub(super) fn notify_listeners(
         &mut self,
         tenant: TenantId,
@@ -145,7 +145,7 @@ impl ShardActors {
         }
     }
 
-    /// Removes all listeners of a node that has timed out or is registering again.
+    /// Removes all subscriptions of a node that has timed out or is about to register them again.
     pub(super) fn forget(&mut self, node: NodeId) {
         let Some(listening) = self.nodes.remove(&node) else {
             return;
@@ -170,7 +170,7 @@ impl ShardActors {
         }
     }
 
-    /// Adds an event to the batch for each node that follows its conversation.
+    /// Adds an event to the batch of live updates, addressed to each node that subscribes to the event's conversation.
     pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
         fail::fail_point!("actors::fan_out");
         let what = match event {

@@ -22,7 +22,7 @@ use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_fr
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
 
-/// The number of characters in an excerpt before the match, and in total.
+/// The size of a search excerpt in characters, as `(context before the match, total length)`.
 const EXCERPT: (usize, usize) = (40, 160);
 const SPAN_FIRST_MS: Millis = 3_600_000;
 const SPAN_MAX_MS: Millis = 10 * 366 * 24 * 3_600_000;
@@ -75,8 +75,8 @@ fn message_text(entry: &Entry) -> Option<&str> {
 }
 
 impl SearchScope {
-    /// Returns whether the agent may read the conversation, or `None` if that depends on the last assignee in its
-    /// transcript.
+    /// Returns whether the agent may read the conversation. Returns `None` if the caller must check the transcript to
+    /// see whether the agent was the last assignee.
     fn has(&self, view: &ConversationView) -> Option<bool> {
         let is_theirs = self.conversations.contains(&view.conversation)
             || view.features.mentioned.contains(&self.agent)
@@ -142,8 +142,8 @@ impl Search<'_> {
             .unwrap_or(ConversationId(u128::MAX)))
     }
 
-    /// Returns the next batch of conversations to search, which started within `span_ms` milliseconds before the
-    /// conversation ID `before`, and the lowest ID of that range. Adjusts `span_ms` to keep batches at a moderate size.
+    /// Returns the next batch of conversations to search, and the lower ID bound of that batch. The batch covers the
+    /// `span_ms` milliseconds before conversation `before`. Adjusts `span_ms` to keep batches at a moderate size.
     fn span(
         &self,
         before: ConversationId,
@@ -187,7 +187,8 @@ impl Search<'_> {
         }
     }
 
-    /// Returns a hit with excerpts if the conversation is in scope and contains all words.
+    /// Returns a search hit with excerpts if the caller may read the conversation and it contains all of the search
+    /// words.
     fn find_match(
         &self,
         view: ConversationView,

@@ -1,4 +1,4 @@
-//! Converts a client frame that acts on a conversation to a log command.
+//! Converts a client's request for an action on a conversation into a command for the Raft log.
 
 use std::sync::Arc;
 

@@ -60,13 +60,16 @@ pub struct StartBody {
     pub tags: Vec<String>,
     /// The first message. It is attributed to the caller, whether that is the customer or a staff member.
     pub message: Option<Text>,
-    /// The destination of outbound messages. Required only if the channel and customer do not determine it. Staff only.
+    /// Where to send outbound messages. Required only if the destination cannot be inferred from the channel and the
+    /// customer. Staff only.
     pub to: Option<Destination>,
-    /// The skills that an agent must have, in addition to those of the matching routing rule.
+    /// Skills that an agent must have to receive the conversation. These are added to the skills that the routing rule
+    /// requires.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub required: Vec<Requirement>,
-    /// The skills that an agent should preferably have, in addition to those of the matching routing rule.
+    /// Skills that make an agent a better match but are not mandatory. These are added to the routing rule's preferred
+    /// skills.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub preferred: Vec<Requirement>,
@@ -79,8 +82,8 @@ pub struct StartBody {
     pub queues: Vec<QueueId>,
     /// When the conversation should enter its queue. If omitted, it enters immediately.
     pub schedule: Option<ScheduledFor>,
-    /// The phone number or address at which the customer can be called back. A customer who waits for a callback does
-    /// not need to stay connected.
+    /// A phone number or address for calling the customer back. If set, the customer does not need to stay connected
+    /// while waiting.
     #[schema(min_length = 1, max_length = 512)]
     pub callback: Option<String>,
 }
@@ -97,8 +100,10 @@ pub struct StartConversationResponse {
 /// Starts a conversation.
 ///
 /// The tenant's routing rules select the queue. A retry with the same `Idempotency-Key` returns the original
-/// conversation. If the customer has reached the tenant's limit of open conversations on the channel (one by default),
-/// no conversation is created and the message is added to their newest one.
+/// conversation.
+///
+/// Each tenant limits how many open conversations a customer can have per channel (one by default). At the limit, the
+/// message is added to the customer's newest conversation instead of starting another.
 ///
 /// If staff start a conversation on a channel other than `web_chat`, its messages are sent through a channel account.
 /// See the `to` field.
@@ -108,8 +113,9 @@ pub struct StartConversationResponse {
 /// conversation. Returns `forbidden` if a customer sets a staff-only field, `missing_field` if staff omit `customer`,
 /// and `unknown_tag` if a tag is not defined.
 ///
-/// If outbound messages cannot be addressed, returns `no_channel_account`, `ambiguous_channel_account`, `no_address`,
-/// `ambiguous_address` or `invalid_address` with status 422, or `channel_paused` or `address_in_use` with status 409.
+/// If the sender or recipient of outbound messages cannot be determined, returns `no_channel_account`,
+/// `ambiguous_channel_account`, `no_address`, `ambiguous_address` or `invalid_address` with status 422. Returns
+/// `channel_paused` or `address_in_use` with status 409 if the channel or address is unavailable.
 #[utoipa::path(
     post, path = "/v1/conversations", tag = "conversations", request_body = StartBody,
     responses(
@@ -216,7 +222,7 @@ fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {
     }
 }
 
-/// The properties of the conversation that a customer intends to start.
+/// The query parameters for an availability check. They describe the conversation that the customer intends to start.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -258,8 +264,8 @@ pub async fn availability(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ConversationListParams {
-    /// Returns only conversations that are waiting or offered in this queue. Available to the queue's agents and to
-    /// supervisors.
+    /// Limits the list to this queue's conversations that are waiting or being offered to an agent. Only the queue's
+    /// agents and supervisors can use this filter.
     pub queue: Option<QueueId>,
     /// Returns only this agent's conversations. Supervisors only.
     pub agent: Option<AgentId>,
@@ -313,7 +319,8 @@ pub async fn page(
     }))
 }
 
-/// Renders the conversations that are visible to `identity`, omitting the fields that it may not see.
+/// Converts conversations to their API representation. Conversations and fields that `identity` is not allowed to see
+/// are omitted.
 pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Identity) -> Vec<Conversation> {
     views
         .iter()
@@ -398,7 +405,7 @@ pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: 
     Ok(axum::Json(shown))
 }
 
-/// Parameters that narrow a routing explanation to one agent.
+/// The query parameters for requesting an explanation of how a conversation was routed.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -426,11 +433,12 @@ pub async fn why(
     explain_routing(&state, &identity, conversation, agent).await
 }
 
-/// Returns the routing explanation of a conversation, optionally narrowed to one agent.
+/// Explains how a conversation was routed. If an agent is specified, explains why the conversation was not routed to
+/// that agent.
 ///
 /// # Errors
 /// Returns `forbidden` if `identity` is a customer, and `unknown_conversation` if the conversation does not exist or is
-/// not visible to it.
+/// not visible to `identity`.
 pub async fn explain_routing(
     state: &AppState,
     identity: &Identity,

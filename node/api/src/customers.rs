@@ -113,7 +113,7 @@ pub struct ContactUpdateRequest {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MergeContactRequest {
-    /// The customer ID to merge or separate.
+    /// The customer ID to merge into the contact, or to split from it when undoing a merge.
     #[schema(min_length = 1, max_length = 128)]
     pub merged_id: String,
 }
@@ -185,7 +185,8 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, params: ContactList
     }))
 }
 
-/// Returns the contact that has the given primary or merged ID, or `unknown_customer` if there is none.
+/// Looks up a contact by its primary customer ID or by an ID that was merged into it. Returns an `unknown_customer`
+/// error if there is no match.
 pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String) -> Result<Profile, Problem> {
     let unknown = Problem::not_found(
         "unknown_customer",
@@ -195,7 +196,7 @@ pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String
     found.ok_or(unknown)
 }
 
-/// The tenant's contact fields and channel accounts, against which contact updates are validated.
+/// Validates contact updates against a tenant's custom field definitions and channel accounts.
 pub(super) struct ContactValidator {
     fields: BTreeMap<String, CustomerField>,
     accounts: Vec<ChannelAccount>,
@@ -222,7 +223,8 @@ impl ContactValidator {
         })
     }
 
-    /// Normalizes an address with every account of `channel`, because it is not known through which one the customer will write.
+    /// Normalizes a customer's address on `channel`. The rules of all of the channel's accounts are applied, because
+    /// the customer might write to any of them.
     fn normalize_address(&self, channel: &str, address: String) -> String {
         if self.accounts.iter().all(|account| account.channel != channel) {
             return normalize_email(address);
@@ -340,7 +342,7 @@ pub async fn patch(
     .await
 }
 
-/// Commits contact updates in a single command.
+/// Applies a batch of contact updates by submitting them to the state machine as one command.
 pub(super) async fn commit_updates(
     state: &AppState,
     identity: &Identity,
@@ -355,8 +357,9 @@ pub(super) async fn commit_updates(
 
 /// Lists a contact's conversations, newest first.
 ///
-/// The list includes conversations under merged IDs. Agents see the whole list, but can read only the transcripts of
-/// their own conversations and of customers whom they are currently serving.
+/// The list includes the conversations of customer IDs that were merged into the contact. Agents see the whole list.
+/// However, they can read a transcript only if the conversation is their own or they are currently serving the
+/// customer.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `unknown_customer` if the contact does not exist.

@@ -121,7 +121,8 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
     }
 }
 
-/// Returns the IDs of all conversations of `customers`, or `conversation_open` if any is not closed.
+/// Returns the IDs of all conversations that belong to `customers`. Fails with `conversation_open` if any of those
+/// conversations is still open.
 async fn conversations_of_customers(
     state: &AppState,
     tenant: TenantId,

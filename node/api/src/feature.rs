@@ -16,9 +16,9 @@ use crate::{
     resources, search, snooze, tags,
 };
 
-/// The core REST API.
+/// The node feature that provides the core REST API.
 pub struct ApiFeature {
-    /// The operations on the node that the admin routes expose.
+    /// The callbacks that the health and admin routes use to inspect and control this node.
     pub node: NodeControl,
 }
 

@@ -1,5 +1,5 @@
-//! Routes that handle a conversation: offers, assignment, pausing, transfers, closing, wrap-up and supervisor
-//! overrides.
+//! Routes for acting on a conversation: accepting or declining offers, assigning, pausing, transferring, closing,
+//! wrapping up and overriding routing.
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::{Change, ReceiptBody};
@@ -35,7 +35,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[serde(deny_unknown_fields)]
 pub struct EmptyRequest {}
 
-/// An optional precondition for an action on a conversation.
+/// The request body for a conversation action that has no parameters except an optional `epoch` precondition.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ActBody {
@@ -74,7 +74,7 @@ pub struct TransferBody {
     /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
     /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// The agent or queue to which to transfer the conversation.
+    /// The destination of the transfer: an agent or a queue.
     pub to: Target,
 }
 
@@ -152,7 +152,7 @@ pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<R
 
 /// Reopens a closed conversation.
 ///
-/// The conversation returns to its queue, and its last assignee is preferred.
+/// The conversation returns to its queue, and routing prefers the agent who last handled it.
 ///
 /// # Errors
 /// Returns `wrong_state` if the conversation is not closed, and `too_late_to_reopen` if the queue's reopening window
@@ -174,7 +174,7 @@ pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
 
 /// Pauses a conversation.
 ///
-/// The conversation stays with its assignee, but frees their capacity for another one.
+/// The conversation remains assigned to its agent but no longer counts against their capacity.
 ///
 /// # Errors
 /// Returns `wrong_state` if the conversation is not assigned or is already paused, and `not_permitted` if the caller is
@@ -217,7 +217,7 @@ pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
 
 /// Transfers a conversation to another agent or a queue (cold transfer).
 ///
-/// The conversation keeps its age. The assignee or a supervisor can transfer it.
+/// The conversation keeps its original arrival time. The assignee or a supervisor can transfer it.
 ///
 /// # Errors
 /// Returns `wrong_state` if the conversation is not assigned, and `not_permitted` if the caller is neither the assignee
@@ -240,12 +240,12 @@ pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> R
 
 /// Overrides the routing of a conversation.
 ///
-/// A supervisor can change its priority, queue or skill requirements, or move it to the front of its queue.
+/// A supervisor can change its priority, queue or skill requirements, or move it to the front of its queue. Only the
+/// priority can be changed for a conversation that is not in a queue.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is not a supervisor. Returns `wrong_state` if the conversation is closed, or if it
-/// is not in a queue and the change is to anything but its priority. Returns `unknown_queue` if the target queue does
-/// not exist.
+/// Returns `forbidden` if the caller is not a supervisor. Returns `wrong_state` if the conversation is closed, or if
+/// the change requires it to be in a queue and it is not. Returns `unknown_queue` if the target queue does not exist.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = OverrideBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),

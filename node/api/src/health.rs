@@ -14,12 +14,12 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// How long a shard may take to confirm that it has a quorum.
+/// How long the readiness check waits for each shard to confirm that it has a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a readiness result is cached, so that frequent probes cost no more than one.
+/// How long the result of a readiness check is cached. Caching keeps frequent probes from adding load.
 const PROBE_TTL: Duration = Duration::from_millis(500);
 
-/// The operations on the node itself that the admin API exposes.
+/// Callbacks that let the health and admin routes inspect and control the local node.
 #[derive(Clone)]
 pub struct NodeControl {
     /// The readiness check behind `/readyz`.
@@ -30,7 +30,7 @@ pub struct NodeControl {
     pub drain: Arc<dyn Fn() + Send + Sync>,
     /// A function that reloads the node's configuration.
     pub reload: ReloadFn,
-    /// The default number of shards of a cluster that is initialized on this node.
+    /// The number of shards to create if a new cluster is initialized on this node without an explicit shard count.
     pub shard_count: u32,
 }
 
@@ -43,8 +43,8 @@ pub struct Readiness {
 
 /// A function that checks whether this node is ready for traffic. See [`probe`].
 pub type ReadinessProbe = Arc<dyn Fn() -> BoxFuture<'static, Readiness> + Send + Sync>;
-/// A function that reloads the configuration and returns the changes or an error message. If the argument is `true`,
-/// nothing is applied.
+/// A function that reloads the node's configuration and returns the changed settings or an error message. Pass `true`
+/// for a dry run, which applies nothing.
 pub type ReloadFn = Arc<dyn Fn(bool) -> Result<Vec<ChangeBody>, String> + Send + Sync>;
 
 /// The response to a successful health check.
@@ -69,8 +69,8 @@ pub async fn livez() -> axum::Json<Health> {
 
 /// Checks that this node is ready for traffic (readiness probe).
 ///
-/// A node is ready when each of its replicas has caught up with a leader that is confirmed by a quorum. It must also
-/// have enough disk space, have no repeatedly failing background worker, and not be draining.
+/// A node is ready when each of its shard replicas has caught up with the shard's leader, and that leader has a quorum.
+/// The node must also have enough disk space, have no repeatedly failing background worker, and not be draining.
 ///
 /// # Errors
 /// Returns `not_ready` with status 503 if the node is not ready. The error's `detail` lists the reasons.
@@ -102,8 +102,8 @@ pub async fn metrics(State(state): State<AppState>) -> Response {
 
 /// Checks whether this node is ready for traffic.
 ///
-/// This runs a read barrier on each local shard. Unlike a check for a known leader, the barrier fails on a node that is
-/// partitioned from the quorum and on a replica that lags.
+/// This runs a read barrier on each local shard, which waits for the replica to catch up with the leader. Merely
+/// checking that a leader is known would not detect a network partition or a lagging replica.
 pub async fn probe(engine: &Engine) -> Readiness {
     let mut reasons = Vec::new();
     if engine.draining() {

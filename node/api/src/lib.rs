@@ -1,7 +1,7 @@
 //! The REST API for conversations, agents, contacts, reports and administration.
 //!
-//! [`ApiFeature`] provides the core routes. [`router::Routers`] mounts the routes of all features for the public and
-//! admin listeners, and [`openapi::OpenApiSpec`] generates their OpenAPI document. A typical handler authenticates the
+//! [`ApiFeature`] provides the core routes. [`router::Routers`] mounts the routes of all features on the public and
+//! admin ports, and [`openapi::OpenApiSpec`] generates their OpenAPI document. A typical handler authenticates the
 //! caller, checks access with [`protocol::access`], and runs one command or a few linearizable queries.
 //!
 //! This crate does not open sockets or implement the WebSocket chat protocol, which is the job of the `gateway` crate.

@@ -1,4 +1,4 @@
-//! Routes for the authenticated caller's identity and, for agents, their presence.
+//! Routes that return the authenticated caller's identity, and let agents sign in, sign out and change their presence.
 
 use axum::extract::State;
 use engine::http::caller::Caller;
@@ -18,8 +18,8 @@ use utoipa_axum::routes;
 use crate::conversations::visible_views;
 use crate::model::agent::{Agent, Me, RoleName};
 
-/// The maximum number of a customer's conversations that `/v1/me` returns. `/v1/conversations` pages through all of
-/// them.
+/// The maximum number of conversations that `/v1/me` returns for a customer. Clients can fetch the rest from
+/// `/v1/conversations`.
 const CUSTOMER_CONVERSATIONS_MAX: usize = 100;
 
 /// Returns the routes that serve the caller's identity and presence.
@@ -100,8 +100,8 @@ pub struct SignOutBody {}
 
 /// Signs the calling agent in.
 ///
-/// Agents can also sign in over a WebSocket connection. Signing in through this endpoint does not create a connection
-/// that keeps the agent's presence lease alive.
+/// This endpoint does not open a connection, and an agent with no open connection is soon marked as disconnected.
+/// Agents can also sign in over a WebSocket connection, which avoids this.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer.
@@ -123,7 +123,7 @@ pub async fn sign_in(
 
 /// Signs the calling agent out.
 ///
-/// Their assigned conversations return to their queues with top priority and keep their age.
+/// The agent's assigned conversations return to their queues with top priority and keep their original arrival times.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer.

@@ -24,7 +24,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(mark_seen))
 }
 
-/// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
+/// A notification to an agent that a note mentions them, or that a message in one of their conversations could not be
+/// delivered.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MentionResponse {
     /// The position of the mention in the agent's event stream. Pass it as `until` to mark the mention as seen.

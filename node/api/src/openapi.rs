@@ -34,11 +34,11 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     **Idempotency.** You can safely retry a request that has an `Idempotency-Key` header on any node. The retry returns the \
     original response.";
 
-/// The routes that do not take an `Idempotency-Key`, although their method suggests it. Each entry is a path, or a
-/// method and a path.
+/// The routes that do not accept an `Idempotency-Key` header even though their HTTP method normally would. Each entry
+/// is a path, optionally preceded by a method.
 ///
-/// These routes are not a single command in a tenant's log. They are read-only, are naturally idempotent (metadata
-/// changes and erasure), or have their own way to resume (uploads).
+/// The key only applies to requests that submit a single command to a tenant's log. These routes are instead read-only,
+/// naturally idempotent (metadata changes and erasure), or resumable by other means (uploads).
 const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/surveys/{token}",
     "/v1/me/orders",
@@ -81,7 +81,8 @@ pub struct OpenApiSpec {
 }
 
 impl OpenApiSpec {
-    /// Describes the public and admin routes of `features`.
+    /// Creates a specification that covers the public and admin routes of `features`. The document itself is built on
+    /// first use.
     pub fn new(features: Vec<Arc<dyn Feature>>) -> Self {
         Self {
             features,
@@ -186,8 +187,8 @@ fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut O
     .filter_map(|(method, operation)| Some((method, operation?)))
 }
 
-/// Adds the parts that operations have in common: an ID, the error response, security requirements and the idempotency
-/// key.
+/// Fills in the fields that every OpenAPI operation needs: the operation ID, the error response, the security
+/// requirements and the `Idempotency-Key` header.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
     operation.operation_id = Some(operation_id(path, method));
     operation

@@ -1,8 +1,8 @@
 //! Routes for additional participants in a conversation: invitations, supervisor monitoring, whispers and warm
 //! transfers.
 //!
-//! An agent acts either under the epoch of their assignment or in their role as a participant. The state machine checks
-//! both.
+//! The state machine authorizes each action. For the assignee, it checks the epoch, which identifies the current
+//! assignment. For other participants, it checks their role.
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::ReceiptBody;
@@ -30,7 +30,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(whisper))
 }
 
-/// The role in which an agent is invited to a conversation.
+/// The role that an invited agent has in a conversation.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum InviteRole {
@@ -40,7 +40,7 @@ pub enum InviteRole {
     Conference,
 }
 
-/// The role in which a supervisor joins a conversation.
+/// The role that a supervisor has after joining a conversation.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JoinRole {
@@ -110,7 +110,8 @@ pub struct CompleteBody {
     /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
     /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// The ID of the new assignee, who must already participate in the `consult` or `conference` role.
+    /// The ID of the agent who takes over the conversation. They must already be a participant with the `consult` or
+    /// `conference` role.
     pub to: AgentId,
 }
 
@@ -184,8 +185,9 @@ pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequ
     on.execute(frame).await
 }
 
-/// Joins a conversation as a supervisor to monitor, whisper or barge.
+/// Joins a conversation as a supervisor.
 ///
+/// The supervisor can observe silently (`monitor`), write only to agents (`whisper`) or write to everyone (`barge`).
 /// Call this endpoint again to switch roles.
 ///
 /// # Errors

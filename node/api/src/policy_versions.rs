@@ -23,13 +23,14 @@ pub struct PolicyView {
 /// The metadata of one version of the routing policy.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyVersionSummary {
-    /// The version number, starting at 1. Every change to the policy or to one of its parts creates a version.
+    /// The version number, starting at 1. Every change to the policy creates a new version, even an edit to a single
+    /// queue or skill.
     pub version: u64,
-    /// The index in the shard's Raft log at which this version became active.
+    /// The index of the Raft log entry that activated this version, in the tenant's shard.
     pub index: u64,
     /// The time at which this version became active, in Unix milliseconds.
     pub at_ms: u64,
-    /// The author of this version, if known. This is `admin` followed by the name of an API key, or an agent ID.
+    /// The author of this version, if known: either an agent ID, or `admin` followed by the name of an API key.
     pub by: Option<String>,
     /// The reason that the author gave for the change.
     pub note: String,
@@ -70,8 +71,8 @@ pub(crate) async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<Po
     state.query(tenant, query::PolicyVersions).await
 }
 
-/// Returns a version number and the requested policy, which is the active one if `version` is `None`. The policy is
-/// `None` if that version is not retained.
+/// Fetches a tenant's routing policy at `version`, or the active policy if `version` is `None`. Returns a version
+/// number and the policy, which is `None` if the requested version is not retained.
 pub(crate) async fn policy(
     state: &AppState,
     tenant: TenantId,

@@ -141,7 +141,8 @@ impl ReportParams {
     }
 }
 
-/// Allows supervisors to read any report, and agents to read reports that are filtered to themselves.
+/// Checks that the caller may read the requested report. Supervisors can read any report, and agents only their own
+/// metrics.
 fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if params.agent == Some(own) => Ok(()),
@@ -149,7 +150,8 @@ fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     }
 }
 
-/// Sums 15-minute rows into intervals of `step_ms`, aligned to `from_ms`.
+/// Combines 15-minute report rows into longer intervals by summing them. The intervals are `step_ms` long and start at
+/// `from_ms`.
 fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
     let mut steps = BTreeMap::new();
     for mut line in lines {
@@ -216,8 +218,8 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     Ok(writer.into_inner().map_err(|error| error.into_error())?)
 }
 
-/// Prefixes an apostrophe to a non-numeric cell that a spreadsheet would evaluate as a formula (OWASP, "CSV
-/// Injection"). Queue and channel names are untrusted input.
+/// Prevents CSV injection by prepending an apostrophe to any cell that a spreadsheet would evaluate as a formula.
+/// Numbers are left unchanged. This is needed because queue and channel names are untrusted input.
 fn escape_formula(cell: &str) -> Cow<'_, str> {
     let begins = cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
     match begins && !cell.parse::<f64>().is_ok_and(f64::is_finite) {

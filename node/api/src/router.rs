@@ -1,4 +1,4 @@
-//! Builds the routers of the two listeners from the routes of all features.
+//! Combines the routes of all features into two HTTP routers, one for the public API and one for the admin API.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,14 +18,14 @@ use crate::openapi::OpenApiSpec;
 
 /// The REST routers of a node.
 pub struct Routers {
-    /// The router of the public listener. Callers authenticate with tokens, which also determine the tenant.
+    /// The router for the public API. Callers authenticate with a token, which also identifies their tenant.
     pub public: Router,
-    /// The router of the admin listener. Callers authenticate with API keys.
+    /// The router for the admin API. Callers authenticate with an API key.
     pub admin: Router,
 }
 
 impl Routers {
-    /// Mounts the public and admin routes of `features`.
+    /// Builds the public and admin routers from the routes of `features`.
     pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
         let description = Arc::new(OpenApiSpec::new(features.to_vec()));
         let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
@@ -61,8 +61,8 @@ async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, met
     response
 }
 
-/// Records a request's status and duration in the HTTP metrics. The label is the route's pattern, because raw paths
-/// would make the number of series unbounded.
+/// Middleware that records each request's status and duration in the HTTP metrics. Requests are labeled by route
+/// pattern, because raw paths would create an unbounded number of time series.
 async fn record_metrics(request: Request, next: Next) -> Response {
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();

@@ -28,12 +28,12 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct SearchParams {
-    /// The search terms, all of which must occur in the conversation's messages, file names, attributes or tags.
-    /// Matching ignores case and character width. Required unless `mine` is set.
+    /// The search terms. A conversation matches if every term occurs in its messages, file names, attributes or tags.
+    /// Matching ignores case and treats full-width and half-width characters as equal. Required unless `mine` is set.
     #[serde(default)]
     #[param(max_length = 200)]
     pub text: String,
-    /// Whether to search only conversations in which the caller is the most recent assignee.
+    /// Whether to limit the search to conversations that were most recently assigned to the caller.
     #[serde(default)]
     pub mine: bool,
     /// The `next_cursor` value of the previous page. Omit it to get the first page.
@@ -71,7 +71,7 @@ pub struct SearchPage {
     /// The value to pass as `cursor` to search older conversations, or `null` if the search is complete. Each request
     /// has a time limit, so a page can be short or empty even though more results follow.
     pub next_cursor: Option<String>,
-    /// How far back the search has progressed, in Unix milliseconds. `null` if the search is complete.
+    /// The oldest point in time that has been searched so far, in Unix milliseconds. `null` if the search is complete.
     pub until_ms: Option<Millis>,
 }
 

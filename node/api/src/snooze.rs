@@ -121,8 +121,8 @@ pub async fn request_callback(
 
 /// Requests a handoff from a bot to a human agent.
 ///
-/// If a bot is handling the conversation, it returns to the queue and keeps its age. From then on, it is routed only to
-/// human agents.
+/// If a bot is handling the conversation, the conversation returns to its queue and keeps its original arrival time.
+/// From then on, it is routed only to human agents.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a customer, and `wrong_state` if the conversation is closed.

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The maximum number of available tags that an `unknown_tag` error lists.
+/// The maximum number of valid tags to suggest in an `unknown_tag` error message.
 const SUGGESTED_TAGS_MAX: usize = 50;
 
 /// Returns the routes that change the tags of a conversation.
@@ -37,8 +37,8 @@ pub struct TagChanges {
     pub remove: Vec<String>,
 }
 
-/// Returns the tags as a set, or `unknown_tag` for the first that is undefined or archived. `pointer` locates the list
-/// in the request.
+/// Checks that every tag is defined and not archived, and returns the tags as a set. Otherwise, returns an
+/// `unknown_tag` error. `pointer` is the JSON pointer to the tag list in the request body.
 pub(super) async fn validate_tags(
     state: &AppState,
     tenant: TenantId,

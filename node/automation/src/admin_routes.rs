@@ -29,7 +29,7 @@ use crate::bots::turn::{language_of, requests_human};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
 use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 
-/// The total time allowed for the HTTP requests in one turn of a flow test.
+/// The total time that a bot flow's HTTP requests may take during one turn of a test run.
 const FLOW_TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum number of recent conversations that are scanned for unanswered questions.
 const SCANNED_CONVERSATIONS_MAX: usize = 10_000;
@@ -61,7 +61,7 @@ pub struct FlowTestRequest {
     /// The conversation attributes. To continue a test, pass the `attributes` of the previous response.
     #[serde(default)]
     pub attributes: BTreeMap<String, Attribute>,
-    /// Whether to simulate that the handoff queue is closed and has no agents.
+    /// If `true`, the test behaves as if the queue for handoffs to human agents is closed and has no agents.
     #[serde(default)]
     pub closed: bool,
 }
@@ -213,7 +213,8 @@ pub async fn votes(
     ))
 }
 
-/// A customer's question that matched no knowledge base article, or whose article was voted unhelpful.
+/// A customer question that the knowledge base failed to answer. Either no article matched, or the suggested article
+/// was voted unhelpful.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnansweredQuestion {
     /// The question, as worded in the most recent conversation.

@@ -1,11 +1,10 @@
-//! Hosted bots, which answer customers with a flow or a webhook.
+//! Hosted bots, which run inside the server and answer customers by following a scripted flow or calling a webhook.
 //!
-//! Each bot runs as an event subscription on the leader of its tenant's shard. It signs in the agent account that
-//! represents the bot. Whenever one of the bot's conversations changes, it submits a [`turn`] to that conversation's
-//! actor.
+//! Each bot runs as an event subscription on the leader of its tenant's shard, and is signed in through its own agent
+//! account. Whenever one of its conversations changes, the bot submits a [`turn`] to that conversation's actor.
 //!
-//! No checkpoint is needed, because a turn stores the bot's progress together with its messages ([`routing::turn`]). A
-//! new leader examines each conversation once and continues.
+//! Bots need no checkpoint, because each turn saves the bot's progress together with its messages ([`routing::turn`]).
+//! After a failover, the new leader examines each conversation once and resumes from the saved progress.
 
 pub mod flow;
 pub(crate) mod talk;
@@ -33,9 +32,10 @@ use runtime::workers::RestartPolicy;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// The delay before a failed turn or a change of presence is tried again.
+/// The delay before retrying a failed bot turn or a failed attempt to sign a bot in or out.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The number of concurrent turns per tenant. A new leader may find thousands of conversations to examine.
+/// The maximum number of bot turns that run concurrently per tenant. The limit matters after a failover, when the new
+/// leader may have thousands of conversations to examine.
 const CONCURRENT_TURNS_MAX: usize = 256;
 
 /// The event sink that runs a tenant's hosted bots on the shard's leader.
@@ -149,8 +149,8 @@ impl BotHost {
         self.read(|tenant| tenant.involves(bot, conversation)) == Some(true)
     }
 
-    /// Sets `hosted` to the agent ID of the hosted bot called `name`, if there is one. Signs out the agent previously
-    /// in `hosted` if it is no longer a hosted bot.
+    /// Looks up the agent account of the hosted bot `name` and stores its ID, or `None`, in `hosted`. If `hosted` held
+    /// an agent that is no longer a hosted bot, that agent is signed out.
     fn find_agent(&self, name: &str, hosted: &mut Option<AgentId>) {
         let found = self.read(|tenant| tenant.agent_named(name).filter(|agent| tenant.is_hosted_bot(*agent)));
         let previous = std::mem::replace(hosted, found.flatten());
@@ -161,7 +161,8 @@ impl BotHost {
         }
     }
 
-    /// Returns the command that makes the agent available or offline, unless it already is.
+    /// Returns a command that signs the bot's agent in if `available` is `true`, or out otherwise. Returns `None` if no
+    /// change is needed.
     fn presence_change(&self, agent: AgentId, available: bool) -> Option<Command> {
         let (view, is_hosted) = self.read(|tenant| (tenant.agent(agent), tenant.is_hosted_bot(agent)))?;
         let view = view?;

@@ -1,4 +1,4 @@
-//! Registers this crate's state, routes and sinks with a node.
+//! Registers this crate's shared state, HTTP routes and event sinks with a node.
 
 use std::sync::Arc;
 

@@ -14,18 +14,18 @@ use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
-/// The name of the conversation attribute that stores a question that no article answered. As an attribute, the
-/// question is encrypted and erased with its conversation.
+/// The name of the conversation attribute that records a question the knowledge base could not answer. Storing the
+/// question as an attribute ensures that it is encrypted and erased along with the conversation.
 pub const UNANSWERED: &str = "unanswered";
 /// The maximum number of articles that a search returns.
 const RESULTS_MAX: usize = 3;
-/// How long an unused index stays in memory.
+/// How long an unused search index of knowledge base articles stays in memory.
 const INDEX_TTL: Duration = Duration::from_secs(3_600);
 
 /// A search index of a tenant's articles, paired with the article versions from which it was built.
 type VersionedIndex = (Arc<[u64]>, Arc<Index>);
 
-/// A cache of each tenant's article index. Clones share their entries.
+/// A cache of the search index for each tenant's knowledge base articles. Clones share the same underlying cache.
 #[derive(Clone)]
 pub struct KnowledgeBase {
     /// Each tenant's search index, if it was recently confirmed to be up to date.
@@ -46,20 +46,21 @@ impl Default for KnowledgeBase {
 /// The votes on whether a knowledge base article was helpful.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ArticleVotes {
-    /// The number of votes that the article was helpful.
+    /// The number of "helpful" votes for the article.
     pub helped: u64,
-    /// The number of votes that the article was not helpful.
+    /// The number of "not helpful" votes for the article.
     pub did_not_help: u64,
 }
 
-/// Makes the next search on this node see the latest articles.
+/// Updates this node's cached search index for the tenant, so that the next search sees the latest articles.
 pub(crate) async fn refresh(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
     let index = load(state, tenant).await?;
     state.extension::<KnowledgeBase>().current.insert(tenant, index).await;
     Ok(())
 }
 
-/// Returns the index of the latest articles. It is rebuilt only if an article has changed.
+/// Returns an up-to-date search index of the tenant's articles. The cached index is reused unless an article has
+/// changed.
 async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem> {
     let all = list_resources(&*state.backend, tenant, Article::KIND).await?;
     let versions: Arc<[u64]> = all.iter().map(|one| one.version).collect();

@@ -31,8 +31,8 @@ use serde_json::{Value, json};
 
 use crate::bots::talk::message_text;
 
-/// The maximum size of the text that is sent to a language model, in bytes. Together with the output token limit, it
-/// bounds the cost of a call, so budgets can be expressed in calls.
+/// The maximum size of the text that is sent to a language model, in bytes. This limit and the output token limit cap
+/// the cost of each call, so a budget can be a simple number of calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
 const RESPONSE_MAX_BYTES: usize = 256 << 10;
 /// The maximum number of model calls that one customer can trigger per day on each node.
@@ -44,7 +44,7 @@ const DAY_MS: u64 = 24 * 3_600_000;
 /// customer.
 type CustomerDay = (u64, TenantId, CustomerId);
 
-/// The number of model calls that each customer has caused on this node.
+/// The number of language model calls that each customer has triggered on this node, per day.
 static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::new(|| {
     Cache::builder()
         .max_capacity(TRACKED_CUSTOMERS_MAX)
@@ -53,7 +53,8 @@ static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::
         .build()
 });
 
-/// The checkpoint of an `assistant` resource: its model calls on one UTC day, and its position in the event feed.
+/// The persisted state of a tenant's `assistant` resource. It holds the number of language model calls made on one UTC
+/// day and the assistant's position in the event feed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct DailyUsage {
     day: u64,
@@ -75,8 +76,8 @@ pub(crate) struct LlmClient<'a> {
 pub(crate) struct Prompt {
     /// The system prompt, built only from fixed text and the tenant's configuration.
     pub task: String,
-    /// The pieces of the user message. Each is redacted separately, because a pattern may be anchored to a whole
-    /// message.
+    /// The text fragments that make up the user message. Each is redacted separately, because a redaction pattern may
+    /// be anchored to the start or end of a chat message.
     pub text: Vec<String>,
     pub tokens_max: u32,
     /// The JSON schema that the response must follow, or `None` for plain text.
@@ -161,11 +162,11 @@ impl<'a> LlmClient<'a> {
         Ok(found.and_then(|one| serde_json::from_str(one.body.as_deref()?).ok()))
     }
 
-    /// Removes card numbers and applies the tenant's and the assistant's redaction rules to each piece, then joins the
-    /// pieces.
+    /// Redacts each text fragment and joins the results. Card numbers are removed, and both the tenant's and the
+    /// assistant's redaction rules are applied.
     ///
-    /// The tenant's rules are needed here because first messages and drafts have not yet been redacted as part of a
-    /// command.
+    /// The tenant's rules are normally applied when a message is submitted. They must also run here, because first
+    /// messages and drafts reach the model before that happens.
     async fn redact(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
         let all = list_resources(self.core, self.tenant, RedactionRule::KIND).await?;
         let all: Result<Vec<RedactionRule>, _> = all

@@ -229,8 +229,8 @@ pub async fn feed(
     Ok(axum::Json(FeedPageBody { events, next }).into_response())
 }
 
-/// Returns the feed as server-sent events. The stream ends when a read fails, and the client then reconnects to any
-/// node with `Last-Event-ID`.
+/// Converts a tenant's event feed to a stream of server-sent events. The stream ends if a read fails. The client can
+/// then resume on any node by sending `Last-Event-ID`.
 fn events(reader: FeedReader) -> impl stream::Stream<Item = Result<Event, Infallible>> {
     let pages = stream::unfold(reader, |mut reader| async {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S);

@@ -1,4 +1,5 @@
-//! Admin routes that export the input of a routing simulation: closed conversations, agent presence and settings.
+//! Admin routes that export the data needed to run a routing simulation: closed conversations, agent presence changes
+//! and routing settings.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -52,7 +53,8 @@ pub struct HistoryExportPage {
 
 /// Exports the closed conversations that started in a time range.
 ///
-/// Each conversation includes its arrival, waits, handling and outcome. Message content is not included.
+/// Each record includes the conversation's start time, wait time, handling time and outcome. Message content is not
+/// included.
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
@@ -105,7 +107,7 @@ pub struct PresenceHistoryParams {
     pub limit: Option<usize>,
 }
 
-/// A change of an agent's presence.
+/// A record that an agent's presence (availability status) changed.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PresenceChanged {
     /// The ID of the agent.
@@ -118,13 +120,13 @@ pub struct PresenceChanged {
 
 /// A page of agent presence changes.
 ///
-/// A full page can end between changes that share a timestamp. To continue, pass the last `at_ms` as `from_ms` and skip
-/// the duplicates.
+/// To get the next page, pass the last change's `at_ms` as `from_ms`. Changes with that timestamp can appear on both
+/// pages, so skip any that you have already received.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PresencePage {
     /// The presence changes, oldest first.
     pub presences: Vec<PresenceChanged>,
-    /// Whether the page is full, so that more changes may follow.
+    /// Whether more changes may follow. This is `true` if the page is full.
     pub more: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Admin routes that manage the keys with which a tenant's tokens are verified. Key material is write-only.
+//! Admin routes that manage a tenant's token signing keys. Key material can be uploaded but is never returned.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -18,7 +18,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(put, remove))
 }
 
-/// The algorithm with which tokens are signed.
+/// A token signature algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum SigningAlgorithm {
     /// HMAC with SHA-256 and a shared secret of at least 32 bytes.
@@ -34,7 +34,7 @@ pub enum SigningAlgorithm {
 pub struct SigningKeyInfo {
     /// The key ID, which is unique in the cluster.
     pub kid: String,
-    /// The only algorithm that is accepted for tokens signed with this key.
+    /// The key's signature algorithm. Tokens that use this key with any other algorithm are rejected.
     pub algorithm: SigningAlgorithm,
 }
 
@@ -84,7 +84,7 @@ pub async fn list(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SigningKeyRequest {
-    /// The only algorithm to accept for tokens signed with this key.
+    /// The key's signature algorithm. Tokens that use this key with any other algorithm are rejected.
     pub algorithm: SigningAlgorithm,
     /// The shared secret for `HS256`, or the PEM-encoded public key for `EdDSA`.
     pub material: String,

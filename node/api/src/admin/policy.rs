@@ -48,13 +48,13 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SavePolicyParams {
-    /// Whether to only return the lint findings and changes, without saving the policy.
+    /// If `true`, the policy is not saved. The response only previews the changes and the linter's findings.
     pub dry_run: bool,
     /// The version that you expect to be active. If a different version is active, the request fails with
     /// `stale_version`. You can use the `If-Match` header instead.
     pub expected_version: Option<u64>,
-    /// Whether to save the policy even if the linter finds errors or waiting conversations would be left without an
-    /// eligible agent.
+    /// If `true`, saves the policy even if it has lint errors or would leave waiting conversations without an eligible
+    /// agent.
     pub force: bool,
     /// The reason for the change, at most 512 bytes. It is shown in the version history.
     pub note: String,
@@ -63,8 +63,8 @@ pub struct SavePolicyParams {
 /// The result of saving a routing policy, or of a dry run.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SavePolicyResponse {
-    /// The version that is now active. `null` if the policy was saved but its version number could not be read
-    /// afterward.
+    /// The number of the policy version that is now active. `null` if the policy was saved but its version number could
+    /// not be read afterward.
     pub version: Option<u64>,
     /// Whether this was a dry run, in which case nothing was saved.
     pub dry_run: bool,
@@ -107,7 +107,7 @@ pub struct PolicyDiffParams {
     pub since: Option<u64>,
 }
 
-/// Returns all findings about `policy`, including those about the tenant's channel accounts.
+/// Lints `policy` and checks it against the tenant's channel accounts. Returns the findings of both checks.
 async fn all_findings(
     state: &AppState,
     tenant: TenantId,
@@ -194,7 +194,7 @@ pub async fn get(
 
 /// Replaces a tenant's entire routing policy atomically.
 ///
-/// Outstanding offers complete under the version with which they were made.
+/// Conversations that are already offered to an agent keep using the previous policy version until the offer ends.
 ///
 /// # Errors
 /// Unless `force` is set, returns `policy_rejected` if the linter finds an error, and `would_be_unroutable` if a

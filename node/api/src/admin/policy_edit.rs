@@ -1,12 +1,12 @@
-//! Lints and saves a single part of the routing policy, such as one queue.
+//! Lints and saves an edit to a single item of the routing policy, such as one queue.
 //!
-//! The linter checks the policy as it would be after the edit. Errors in other parts do not block the edit, so that a
-//! tenant can be configured step by step. An edit is rejected only for an error in the edited part, or for a cycle of
-//! queues that it creates.
+//! The linter checks the policy as it would be after the edit. The edit is rejected only if the edited item has an
+//! error or the edit creates a cycle of queues. Errors elsewhere are allowed, which lets a tenant be configured step by
+//! step.
 //!
 //! Errors that depend on agents never block an edit, because agents may be added after the rules that need them.
-//! Unknown references are left to the state machine, which rejects them with specific error codes where they must
-//! already resolve. The response still reports all of these findings.
+//! References to unknown items do not block it here either: the state machine rejects those that must already exist,
+//! with more specific error codes. The response still reports all of these findings.
 
 use axum::http::StatusCode;
 use engine::service::reads::routing_config;
@@ -27,27 +27,27 @@ use utoipa::{IntoParams, ToSchema};
 use super::policy::render_findings;
 use super::unroutable;
 
-/// The options for saving one part of the routing policy.
+/// The options for saving a single item of the routing policy, such as a queue or a calendar.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicyEditParams {
-    /// Whether to save the change even if the linter finds errors or waiting conversations would be left without an
-    /// eligible agent.
+    /// If `true`, saves the change even if it has lint errors or would leave waiting conversations without an eligible
+    /// agent.
     pub force: bool,
 }
 
-/// The result of saving one part of the routing policy.
+/// The result of saving a single item of the routing policy, such as a queue or a calendar.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyEditResponse {
     /// The acknowledgment that the change was committed.
     #[serde(flatten)]
     pub receipt: ReceiptBody,
-    /// The linter's findings for the saved part, and any new findings that the change caused in other parts.
+    /// The linter's findings for the saved item, plus any new findings that the change caused elsewhere in the policy.
     pub findings: Vec<FindingBody>,
 }
 
-/// A replacement for one part of the policy.
+/// An edit that creates or replaces a single item of the routing policy.
 pub(super) enum PolicyEdit {
     Skill(SkillName, String),
     Queue(QueueId, Box<QueueSettings>),
@@ -68,8 +68,8 @@ impl PolicyEdit {
         }
     }
 
-    /// Applies the edit to `policy`. Opening hours and day boundaries are not recomputed, because the linter computes
-    /// its own.
+    /// Applies the edit to `policy` for linting. Derived calendar data, such as opening hours, is not updated, because
+    /// the linter computes it separately.
     fn apply_to(&self, policy: &mut Policy) {
         match self {
             Self::Skill(skill, text) => _ = policy.skills.insert(skill.clone(), text.clone()),
@@ -85,7 +85,8 @@ impl PolicyEdit {
         }
     }
 
-    /// Converts the edit to a command. Opening hours and day boundaries are recomputed only if their settings changed.
+    /// Converts the edit to a state machine command. A calendar's opening hours are recomputed only if its settings
+    /// changed, and the start time of each day only if the time zone changed.
     fn command(self, before: &Policy, now_ms: Millis) -> Result<Command, CalendarError> {
         Ok(match self {
             Self::Skill(skill, description) => Command::PutSkill { skill, description },
@@ -114,13 +115,14 @@ impl PolicyEdit {
         })
     }
 
-    /// Returns whether the edit can make waiting conversations unroutable. Only queue settings can.
+    /// Returns whether the edit could leave waiting conversations without an eligible agent. Only an edit to a queue
+    /// can do so.
     fn may_make_unroutable(&self) -> bool {
         matches!(self, Self::Queue(..))
     }
 
-    /// Returns the JSON pointer of a finding in the request body, or an empty string if the finding concerns another
-    /// part.
+    /// Returns a JSON pointer to the field of the request body that a lint finding refers to. Returns an empty string
+    /// if the finding is not about the edited item.
     fn pointer(&self, spot: &FindingLocation) -> String {
         if !self.is(&spot.thing) {
             return String::new();

@@ -1,7 +1,7 @@
 //! Admin routes that manage configuration resources, such as canned responses and webhooks.
 //!
-//! All kinds in `policy::resources` share the same handlers. In the OpenAPI document, `per_kind` expands them into
-//! typed routes for each kind.
+//! Every resource kind in `policy::resources` uses the same generic handlers. For the OpenAPI document, `per_kind`
+//! expands the generic routes into typed routes for each kind.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
@@ -48,12 +48,12 @@ pub struct AnyResource(pub Value);
 pub struct AnyResourceVersion {
     /// The name of the resource, which is unique within its kind.
     pub name: String,
-    /// The version number. Send it in `If-Match` to avoid overwriting a concurrent change. All of a tenant's resources
-    /// share one counter, so the versions of one resource need not be consecutive.
+    /// The version number. Send it in `If-Match` to avoid overwriting a concurrent change. A resource's version numbers
+    /// can have gaps, because all of a tenant's resources share one counter.
     pub version: u64,
     /// The time at which this version was saved, in Unix milliseconds.
     pub at_ms: u64,
-    /// The author of this version. This is `admin` followed by the name of an API key, or an agent ID.
+    /// The author of this version: either an agent ID, or `admin` followed by the name of an API key.
     pub by: String,
     /// The reason that the author gave for the change.
     pub note: String,
@@ -114,7 +114,7 @@ pub struct VersionParams {
     pub version: Option<u64>,
 }
 
-/// Parameters that annotate a change to a configuration resource.
+/// Query parameters that record why a configuration resource was changed.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
@@ -178,7 +178,8 @@ fn find_kind(kind: &str) -> Result<Kind, Problem> {
     known_of(kind, |_| true)
 }
 
-/// Returns the resource kind named `kind`, or `unknown_kind` if it does not exist or the filter `is_theirs` rejects it.
+/// Looks up a resource kind by name, among the kinds for which `is_theirs` returns `true`. Returns an `unknown_kind`
+/// error if there is no match.
 pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind, Problem> {
     Kind::named(kind).filter(is_theirs).ok_or_else(|| {
         let words: Vec<_> = KINDS
@@ -297,7 +298,8 @@ pub async fn versions(
     }))
 }
 
-/// Validates `tree` as a resource of the given kind. Error locations are prefixed with the JSON pointer `at`.
+/// Parses and validates `tree` as a configuration resource of the given kind. `at` is the resource's JSON pointer in
+/// the request body, and is prepended to error locations.
 fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<ResourceContent, Problem> {
     let mut faults = Vec::new();
     let said = kind.read(tree, &NoNames, &mut faults);

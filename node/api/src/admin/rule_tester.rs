@@ -26,7 +26,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(test_rules))
 }
 
-/// A hypothetical conversation against which to test routing rules.
+/// A request to test the routing rules, describing a hypothetical conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RuleTestRequest {
@@ -36,7 +36,7 @@ pub struct RuleTestRequest {
     #[serde(default)]
     #[schema(max_length = 256)]
     pub customer: String,
-    /// The attributes that the customer or their web page provides.
+    /// The unverified conversation attributes sent by the customer or their web page.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub attributes: Attributes,
@@ -44,7 +44,7 @@ pub struct RuleTestRequest {
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub trusted: Attributes,
-    /// The policy whose rules to test. Defaults to the active policy.
+    /// The routing policy to test. Defaults to the active policy.
     #[serde(default)]
     pub policy: Option<PolicyBody>,
 }
@@ -54,19 +54,19 @@ pub struct RuleTestRequest {
 pub struct RuleTestResponse {
     /// The name of the first matching rule, or `null` if no rule matches and the fallback applies.
     pub rule: Option<String>,
-    /// The queues, priority and skills that the rule assigns. If the rule splits traffic, one of its parts is chosen at
-    /// random.
+    /// The queues, priority and skills that the rule assigns. If the rule splits traffic between several destinations,
+    /// one is chosen at random.
     pub classification: ClassificationBody,
-    /// The errors of earlier rules that could not be evaluated, keyed by rule name.
+    /// An error message for each rule that was skipped because it could not be evaluated, keyed by rule name.
     pub failed: BTreeMap<String, String>,
     /// The queue that would admit the conversation now, based on the saved queue settings. If no queue would, this is
     /// the first queue that the rule lists.
     pub queue: Option<QueueId>,
-    /// The availability that the customer would see now. `null` if the rule refers to a queue that has not been saved
-    /// yet.
+    /// The service availability that would currently be shown to the customer. `null` if the rule refers to a queue
+    /// that has not been saved yet.
     pub availability: Option<Availability>,
-    /// The names of the queue's agents who handle the channel and meet all requirements, whether or not they are signed
-    /// in.
+    /// The names of the agents who are eligible for the conversation, including those who are signed out. An eligible
+    /// agent belongs to the queue, handles the channel, and has the required skills and attributes.
     pub agents: Vec<String>,
 }
 

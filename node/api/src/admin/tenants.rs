@@ -90,7 +90,7 @@ pub async fn get(
     Ok(axum::Json(place.into()))
 }
 
-/// The storage that a tenant uses on each node with a replica of its shard, excluding Raft logs and snapshots.
+/// A tenant's disk usage per replica, broken down by kind of data. Raft logs and snapshots are not included.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DiskUsage {
     /// The storage used by transcript entries, such as messages and notes.
@@ -107,7 +107,7 @@ pub struct DiskUsage {
     pub feed: StorageUsage,
     /// The storage used by contacts and their lists of conversations.
     pub customers: StorageUsage,
-    /// The storage used by the index from addresses to contacts.
+    /// The storage used by the index for looking up contacts by address, such as an email address.
     pub addresses: StorageUsage,
     /// The storage used by file contents.
     pub files: StorageUsage,

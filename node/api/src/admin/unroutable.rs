@@ -41,7 +41,8 @@ pub struct UnroutableCheckRequest {
 /// The waiting conversations that a proposed configuration would leave without an eligible agent.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnroutableList {
-    /// One sentence for each affected group, giving the number of conversations, their queue and the reason.
+    /// Human-readable descriptions of the affected conversations. Each entry gives a queue, the number of conversations
+    /// and the reason they could not be routed.
     #[schema(example = json!(["2 conversations are waiting in queue `support`, which would have no eligible agents"]))]
     pub unroutable: Vec<String>,
 }
@@ -80,7 +81,8 @@ async fn of(
     Ok(find_unroutable(before, after, &waiting(state, tenant).await?))
 }
 
-/// Returns `would_be_unroutable` if the change would leave a waiting conversation without an eligible agent.
+/// Checks a configuration change before it is saved. Returns a `would_be_unroutable` error if it would leave a waiting
+/// conversation without an eligible agent.
 pub(super) async fn reject_if_unroutable(
     state: &AppState,
     tenant: TenantId,

@@ -21,7 +21,7 @@ pub struct Agent {
     pub presence: Presence,
     /// The number of conversations that the agent is handling, keyed by channel.
     pub load: BTreeMap<String, u16>,
-    /// The number of the agent's capacity units that are in use.
+    /// How much of the agent's capacity is in use, in capacity units.
     pub used: u32,
     /// The sequence number of the latest event in the agent's event stream.
     pub agent_seq: u64,
@@ -78,8 +78,8 @@ pub struct Me {
     /// The caller's agent record. Present only for agents and supervisors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
-    /// For an agent, the conversations that are offered, assigned, paused or in wrap-up. For a customer, the first page
-    /// of their conversations.
+    /// The caller's conversations. For an agent, these are the offered, assigned, paused and wrap-up conversations. For
+    /// a customer, this is the first page of all their conversations.
     pub conversations: Vec<Conversation>,
     /// The `cursor` to pass to `GET /v1/conversations` for a customer's remaining conversations. Omitted if there are
     /// no more.

@@ -13,20 +13,20 @@ pub struct Decision {
     pub policy_version: u64,
     /// The number of agents who were considered.
     pub considered: u32,
-    /// The eligibility filters that excluded agents, with the number that each excluded.
+    /// The eligibility filters that excluded agents, and how many agents each one excluded.
     pub removed: Vec<FilteredAgents>,
     /// The highest-scoring candidates, best first.
     pub best: Vec<Candidate>,
     /// The criterion that decided among the best candidates, such as `longest idle`.
     pub tie_break: String,
-    /// The median and 90th-percentile wait that were estimated when the conversation entered the queue, in
-    /// milliseconds. `null` if there was no estimate.
+    /// The wait estimate made when the conversation entered the queue, as `[median, 90th percentile]` in milliseconds.
+    /// `null` if there was no estimate.
     pub estimate_ms: Option<[u64; 2]>,
-    /// The number of conversations that were matched together in one batch, or 0 if this conversation was matched
-    /// alone.
+    /// The size of the batch, if several conversations were matched to agents together. 0 if this conversation was
+    /// matched on its own.
     pub batch: u8,
-    /// This decision's share of the improvement in routing score from matching several conversations at once instead of
-    /// one at a time. The shares in a batch add up to its total improvement.
+    /// The routing score gained by matching conversations to agents in a batch instead of one at a time. Each decision
+    /// reports only its share of the batch's total gain.
     pub batch_gain: u32,
 }
 
@@ -86,8 +86,8 @@ pub struct ExplanationResponse {
     pub decided: Option<Decision>,
     /// The position of a waiting conversation in its queue, starting at 1.
     pub position: Option<u64>,
-    /// For a waiting conversation, the eligibility filters that exclude agents. If the request names an agent, only the
-    /// filters that exclude that agent.
+    /// The eligibility filters that currently exclude agents from a waiting conversation. If the request names an
+    /// agent, only the filters that exclude that agent are listed.
     pub removed: Vec<FilteredAgents>,
 }
 

@@ -7,9 +7,11 @@ use utoipa::ToSchema;
 
 /// One row of contact center metrics.
 ///
-/// Ratios are fractions of 1, and a metric with no data is `null`. Queue metrics (service levels, waits, abandonment,
-/// and the fields from `arrived` to `within_p90`) count in the 15-minute interval in which the customer started to
-/// wait. All other metrics count in the interval in which the event occurred.
+/// Ratios are fractions rather than percentages, and a metric with no data is `null`.
+///
+/// Queue metrics are attributed to the 15-minute interval in which the customer started to wait. These are the service
+/// levels, wait times, abandonment rates and the fields from `arrived` to `within_p90`. All other metrics are
+/// attributed to the interval in which the event occurred.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ReportRow {
     /// The start of the row's interval, in Unix milliseconds. `null` if the row covers the whole time range.
@@ -23,8 +25,8 @@ pub struct ReportRow {
     pub name: Option<String>,
     /// The row's channel. `null` if the row covers all channels.
     pub channel: Option<String>,
-    /// The default service level, which ignores abandonment within the SLA threshold:
-    /// `answered_within / (answered + abandoned - abandoned_within)`.
+    /// The default service level: the share of conversations answered within the SLA threshold, ignoring those
+    /// abandoned within it. It is `answered_within / (answered + abandoned - abandoned_within)`.
     pub service_level: Option<f64>,
     /// The service level of answered conversations only: `answered_within / answered`.
     pub service_level_answered: Option<f64>,
@@ -43,7 +45,8 @@ pub struct ReportRow {
     pub wait_max_ms: u64,
     /// The abandonment rate: `abandoned / offered`.
     pub abandonment: Option<f64>,
-    /// The abandonment rate without short abandons: `(abandoned - short_abandoned) / (offered - short_abandoned)`.
+    /// The abandonment rate, excluding customers who left sooner than the queue's `short_abandon_ms`:
+    /// `(abandoned - short_abandoned) / (offered - short_abandoned)`.
     pub abandonment_without_short: Option<f64>,
     /// The average handling time (AHT), in milliseconds: `(talk_ms + hold_ms + wrap_ms) / handled`.
     pub average_handling_time_ms: Option<u64>,
@@ -64,11 +67,12 @@ pub struct ReportRow {
     pub full_resolution_ms: Option<u64>,
     /// The median time from a conversation's start to its resolution, in milliseconds. It can be up to 12.5% too high.
     pub full_resolution_p50_ms: Option<u64>,
-    /// Agent occupancy: `handling_ms / (handling_ms + idle_ms)`.
+    /// Agent occupancy, which is the share of working time spent handling conversations:
+    /// `handling_ms / (handling_ms + idle_ms)`.
     pub occupancy: Option<f64>,
     /// The share of agent capacity that was in use: `used_unit_ms / offered_unit_ms`.
     pub utilization: Option<f64>,
-    /// The mean number of simultaneous conversations per agent, over the time in which the agent had at least one.
+    /// The mean number of simultaneous conversations per agent, excluding time with no conversations.
     pub concurrency: Option<f64>,
     /// First contact resolution (FCR), which is the share of resolved conversations whose customer did not return
     /// within the tenant's `fcr_window_ms`. The value is final once that window has passed.
@@ -79,25 +83,25 @@ pub struct ReportRow {
     pub resolution_without_agent: Option<f64>,
     /// Customer satisfaction (CSAT), which is the share of ratings that are 4 or 5.
     pub satisfaction: Option<f64>,
-    /// The share of offers that agents accepted, among those that were accepted, declined or expired.
+    /// The offer acceptance rate: `offers_accepted / (offers_accepted + offers_declined + offers_expired)`.
     pub offer_acceptance: Option<f64>,
-    /// The share of offers that expired, among those that were accepted, declined or expired.
+    /// The offer timeout rate: `offers_expired / (offers_accepted + offers_declined + offers_expired)`.
     pub offer_timeouts: Option<f64>,
-    /// The share of assignments that returned to the queue: `requeued / assignments`.
+    /// The share of assignments that ended with the conversation returning to the queue: `requeued / assignments`.
     pub requeues: Option<f64>,
     /// The share of assignments that ended in a cold or warm transfer.
     pub transfers: Option<f64>,
     /// How well agents' skill levels matched the required and preferred levels: `levels_met / levels_asked`.
     pub skill_match: Option<f64>,
-    /// The share of answered conversations with a wait estimate that waited no longer than the estimated median.
-    /// Accurate estimates give 0.5.
+    /// How often the actual wait was within the estimated median wait: `within_p50 / estimated`. The value is 0.5 if
+    /// the estimates are accurate.
     pub estimate_coverage_p50: Option<f64>,
-    /// The share of answered conversations with a wait estimate that waited no longer than the estimated 90th
-    /// percentile. Accurate estimates give 0.9.
+    /// How often the actual wait was within the estimated 90th-percentile wait: `within_p90 / estimated`. The value is
+    /// 0.9 if the estimates are accurate.
     pub estimate_coverage_p90: Option<f64>,
-    /// The number of conversations offered to the queue: `arrived + moved_in - moved_out - snoozed`.
+    /// The queue's net incoming volume, known as offered conversations: `arrived + moved_in - moved_out - snoozed`.
     pub offered: u64,
-    /// The number of conversations that started to wait.
+    /// The number of conversations that started waiting in a queue.
     pub arrived: u64,
     /// The number of waiting conversations that moved in from another queue. Each counts in the interval in which it
     /// first started to wait.
@@ -108,8 +112,8 @@ pub struct ReportRow {
     pub snoozed: u64,
     /// The number of conversations that received a first reply from an agent.
     pub answered: u64,
-    /// The number of answered conversations that were assigned to the replying agent within the queue's
-    /// `sla_threshold_ms`.
+    /// The number of conversations answered within the queue's `sla_threshold_ms`. The wait ends when the agent who
+    /// sends the first reply is assigned.
     pub answered_within: u64,
     /// The number of conversations in which the customer left before an agent replied.
     pub abandoned: u64,
@@ -121,8 +125,8 @@ pub struct ReportRow {
     /// The number of conversations in which an agent replied but the customer had already gone. These are included in
     /// `answered`.
     pub silent_abandoned: u64,
-    /// The number of conversations that were accepted for later handling because the queue was full or closed. These
-    /// are not included in `offered`.
+    /// The number of conversations that were taken as offline messages because the queue was full or closed. These are
+    /// not included in `offered`.
     pub offline: u64,
     /// The number of conversations that an agent, a supervisor or a rule closed before they were answered.
     pub canceled: u64,
@@ -159,18 +163,22 @@ pub struct ReportRow {
     pub assignments: u64,
     /// The sum of the required and preferred skill levels of assigned conversations.
     pub levels_asked: u64,
-    /// The sum of the assignees' levels in the requested skills, each capped at the requested level.
+    /// The sum of the assigned agents' levels in the skills that their conversations requested. Each level counts only
+    /// up to the requested level.
     pub levels_met: u64,
-    /// The number of assignments that ended in a transfer, or in closing the conversation and finishing wrap-up.
+    /// The number of completed assignments. An assignment is complete when the conversation is transferred, or when it
+    /// is closed and any wrap-up is finished.
     pub handled: u64,
-    /// The total time that conversations were active with an agent, over all ended assignments, in milliseconds.
+    /// The total time that agents actively handled conversations, in milliseconds. Only assignments that have ended are
+    /// included.
     pub talk_ms: u64,
-    /// The total time that conversations were paused, over all ended assignments, in milliseconds.
+    /// The total time that conversations were paused, in milliseconds. Only assignments that have ended are included.
     pub hold_ms: u64,
-    /// The total time spent in wrap-up, over all ended assignments, in milliseconds.
+    /// The total time spent in wrap-up (after-contact work), in milliseconds. Only assignments that have ended are
+    /// included.
     pub wrap_ms: u64,
-    /// The number of assignments that returned to the queue because the agent did not reply, disconnected, signed out
-    /// or had no capacity.
+    /// The number of times that an assigned conversation returned to the queue because its agent did not reply,
+    /// disconnected, signed out or had no capacity.
     pub requeued: u64,
     /// The number of assignments that ended because a supervisor reassigned the conversation.
     pub reassigned: u64,
@@ -178,9 +186,9 @@ pub struct ReportRow {
     pub transferred_cold: u64,
     /// The number of warm transfers, in which an invited agent takes over the conversation.
     pub transferred_warm: u64,
-    /// The number of times that the requirements of a waiting conversation were relaxed.
+    /// The number of times that a waiting conversation's skill requirements were relaxed to make more agents eligible.
     pub relaxed: u64,
-    /// The number of times that a waiting conversation was opened to a further tier (ring) of agents.
+    /// The number of times that a waiting conversation overflowed to an additional group (ring) of backup agents.
     pub rings_opened: u64,
     /// The number of first replies by agents, including bots.
     pub replied: u64,
@@ -197,8 +205,8 @@ pub struct ReportRow {
     /// The total time from start to resolution of resolved conversations, in milliseconds. Time spent snoozed or closed
     /// is excluded.
     pub resolution_ms: u64,
-    /// The number of conversations resolved in this interval whose customer returned within the tenant's
-    /// `fcr_window_ms`.
+    /// The number of resolved conversations that were followed by a repeat contact from the customer within the
+    /// tenant's `fcr_window_ms`. Each counts in the interval in which it was resolved.
     pub repeated: u64,
     /// The number of ratings that customers submitted.
     pub ratings: u64,
@@ -216,13 +224,14 @@ pub struct ReportRow {
     pub handling_ms: u64,
     /// The total time that agents were available without a conversation, in milliseconds.
     pub idle_ms: u64,
-    /// The agents' handling time weighted by their number of simultaneous conversations, in milliseconds.
+    /// The agents' handling time multiplied by their number of simultaneous conversations, in milliseconds. For
+    /// example, two conversations for one second add 2,000.
     pub concurrency_ms: u64,
-    /// The agent capacity that was in use, in capacity units multiplied by milliseconds. This includes outstanding
-    /// offers.
+    /// The agent capacity used over time, in capacity units multiplied by milliseconds. Capacity reserved for pending
+    /// offers counts as used.
     pub used_unit_ms: u64,
-    /// The agent capacity that was provided, in capacity units multiplied by milliseconds. Available agents provide
-    /// their full capacity, and other agents only what is still in use.
+    /// The total agent capacity over time, in capacity units multiplied by milliseconds. An available agent contributes
+    /// their full capacity. Any other agent contributes only the capacity that is still in use.
     pub offered_unit_ms: u64,
 }
 
@@ -351,7 +360,7 @@ pub struct Report {
     pub rows: Vec<ReportRow>,
 }
 
-/// The conversations of one priority that are waiting in a queue.
+/// Statistics for the conversations that are waiting in a queue at one priority level.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct WaitingClassBody {
     /// The priority, from 0 (lowest) to 9 (highest).
@@ -365,18 +374,18 @@ pub struct WaitingClassBody {
 /// The real-time metrics of one queue.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct LiveQueueBody {
-    /// The queue's metrics for the recent intervals. Occupancy covers all work of the queue's agents, including their
-    /// work for other queues.
+    /// The queue's metrics for the current 15-minute interval and the previous four. Occupancy includes work that the
+    /// queue's agents did for other queues.
     pub row: ReportRow,
     /// The waiting conversations, grouped by priority.
     pub waiting: Vec<WaitingClassBody>,
-    /// Jain's fairness index of the occupancy of the queue's agents. It is 1 if all `n` agents are equally busy, and
-    /// `1/n` if one agent does all the work.
+    /// How evenly work is spread among the queue's agents, as Jain's fairness index of their occupancy. It is 1 if all
+    /// `n` agents are equally busy, and `1/n` if one agent does all the work.
     pub occupancy_jain: Option<f64>,
     /// The exponential moving average (weight 1/16) of handling time, in milliseconds. 0 if there is no data yet.
     pub observed_handle_ms: u64,
-    /// The exponential moving average (weight 1/16) of customer patience, measured as total waiting time per
-    /// abandonment, in milliseconds. 0 if there is no data yet.
+    /// An estimate of how long customers wait before giving up, in milliseconds, or 0 if there is no data yet. It is an
+    /// exponential moving average (weight 1/16) of the total waiting time per abandonment.
     pub observed_patience_ms: u64,
 }
 
@@ -417,7 +426,8 @@ pub struct LiveBody {
     pub from_ms: u64,
     /// The combined metrics of all queues.
     pub all: ReportRow,
-    /// Jain's fairness index of the occupancy of all agents. It is 1 if all agents are equally busy.
+    /// How evenly work is spread among all agents, as Jain's fairness index of their occupancy. It is 1 if all agents
+    /// are equally busy.
     pub occupancy_jain: Option<f64>,
     /// The number of agents in each presence state.
     pub agents: PresenceCounts,

@@ -22,7 +22,8 @@ fn reference(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 
-/// Applies all refinements to the document.
+/// Post-processes a generated OpenAPI document, adding the server's validation constraints and naming the schemas of
+/// enum variants.
 pub(super) fn refine(mut document: Value) -> Value {
     complete(&mut document);
     parameters(&mut document);
@@ -49,7 +50,7 @@ fn operations(document: &mut Value) -> impl Iterator<Item = (&String, &mut Value
     paths.flat_map(|(_, item)| item.as_object_mut().into_iter().flatten())
 }
 
-/// Marks request bodies without required fields as optional. `PUT` bodies stay required, because they replace an
+/// Marks a request body as optional if it has no required fields. `PUT` bodies stay required, because they replace an
 /// object.
 fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
     for (_, operation) in operations(document).filter(|(method, _)| *method != "put") {
@@ -92,8 +93,9 @@ fn parameters(document: &mut Value) {
     }
 }
 
-/// Moves each object variant of an enum into its own component, such as `EntryContentMessage` for `EntryContent`. The
-/// `unknown` variant, which stands for values from newer versions, is dropped.
+/// Moves the inline schema of each enum variant that is a JSON object into a named component, such as
+/// `EntryContentMessage` for `EntryContent`. The `unknown` variant, a placeholder for values from newer versions, is
+/// dropped.
 fn extract_variant_schemas(schemas: &mut Map<String, Value>) {
     let mut made = Map::new();
     for (name, schema) in schemas.iter_mut() {
@@ -123,7 +125,8 @@ fn extract_variant_schemas(schemas: &mut Map<String, Value>) {
     schemas.extend(made);
 }
 
-/// Returns the name of an object variant, which is the value of its tag or else its only key.
+/// Returns the name of the enum variant that a schema describes. This is the value of its tag property or, if it has no
+/// tag, the name of its only property.
 fn variant_name(form: &Value) -> Option<String> {
     let first = || form["properties"].as_object()?.keys().next().map(String::as_str);
     tag_of(form).map(|(_, word)| word).or_else(first).map(str::to_owned)

@@ -53,7 +53,8 @@ pub struct FeedbackReportParams {
     #[param(inline)]
     #[param(inline)]
     pub by: Option<FeedbackGrouping>,
-    /// Limits `trend` and `comments` to one group, identified by its key in `lines`.
+    /// Limits the report's `trend` and `comments` to one group, such as one queue. The value is the group's key in the
+    /// report's `lines` field.
     pub line: Option<String>,
     /// The length of each interval in `trend`, in milliseconds. Defaults to one day.
     #[param(minimum = 1)]
@@ -82,13 +83,14 @@ pub struct FeedbackMetrics {
     pub orders: u64,
     /// The number of conversations that led to at least one order.
     pub converted: u64,
-    /// The conversion rate, which is `converted` divided by the number of answered conversations. For a queue or agent,
-    /// the divisor is the number of assignments. `null` for topics, for trend intervals and if the report has no
-    /// orders.
+    /// The conversion rate: `converted` divided by the number of answered conversations. When grouping by queue or
+    /// agent, it is divided by the number of assignments instead. It is `null` for topics, for `trend` intervals and
+    /// for reports with no orders.
     pub conversion: Option<f64>,
     /// The total value of the orders, keyed by currency.
     pub revenue: BTreeMap<String, f64>,
-    /// The last conversation that had an order, so that each conversation is counted once in `converted`.
+    /// The conversation of the most recently added order. It prevents a conversation with several orders from being
+    /// counted twice in `converted`.
     #[serde(skip)]
     last: Option<ConversationId>,
 }
@@ -117,8 +119,8 @@ pub struct FeedbackComment {
 pub struct FeedbackReport {
     /// The combined metrics of all conversations.
     pub all: FeedbackMetrics,
-    /// The metrics of each group, keyed by queue ID, agent ID, channel or topic. The empty key holds conversations that
-    /// have no value for the dimension.
+    /// The metrics of each group, keyed by queue ID, agent ID, channel or topic. Conversations that belong to no group,
+    /// such as those with no topic, are listed under the empty string.
     pub lines: BTreeMap<String, FeedbackMetrics>,
     /// The metrics of each interval, keyed by its start time in Unix milliseconds. Intervals without data are omitted.
     #[schema(value_type = BTreeMap<String, FeedbackMetrics>)]
@@ -129,7 +131,8 @@ pub struct FeedbackReport {
 }
 
 impl FeedbackMetrics {
-    /// Adds one feedback row to the metrics. The rows of a conversation must be added consecutively.
+    /// Adds a survey response or an order to the metrics. All records of one conversation must be added consecutively,
+    /// or `converted` counts it more than once.
     fn add(&mut self, heard: &FeedbackRow) {
         match &heard.feedback.kind {
             FeedbackKind::Survey { rating, nps, .. } => {
@@ -250,7 +253,8 @@ pub(crate) async fn build_report(
     Ok(axum::Json(body))
 }
 
-/// Returns the denominator of the conversion rate for each group. Groups with a count of 0 are omitted.
+/// Counts the answered conversations in each report group, for use as the denominator of the conversion rate.
+/// Assignments are counted instead when grouping by queue or agent. Groups with a count of 0 are omitted.
 async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Result<BTreeMap<String, u64>, Problem> {
     let question = ReportQuery {
         from_ms: past.from_ms,

@@ -44,14 +44,15 @@ impl<'a> HistoryRange<'a> {
         (self.from_ms..self.until_ms).contains(&at_ms)
     }
 
-    /// Returns bounds that enclose the IDs of all conversations that started in the range, allowing for clock skew.
+    /// Converts the time range to a range of conversation IDs, which encode their creation time. The range is widened
+    /// on both sides to allow for clock skew.
     pub(super) fn ids(&self) -> (ConversationId, ConversationId) {
         let from_ms = self.from_ms.saturating_sub(GATEWAY_CLOCK_SKEW_MS);
         let until_ms = self.until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS);
         (dated_from(from_ms), dated_from(until_ms))
     }
 
-    /// Returns the query for a page of the range's closed conversations.
+    /// Builds a query for one page of the closed conversations in this time range, starting after the ID `after`.
     pub(super) fn closed(&self, after: Option<ConversationId>) -> query::ClosedConversations {
         let (from_ms, until_ms, limit) = (self.from_ms, self.until_ms, PAGE_MAX);
         query::ClosedConversations {
@@ -62,8 +63,9 @@ impl<'a> HistoryRange<'a> {
         }
     }
 
-    /// Pages through a query and returns the result of calling `wanted` on each conversation that started in the time
-    /// range, omitting `None`. Returns `too_large` if the number of results exceeds the limit `most`.
+    /// Reads all pages of a query and collects the conversations that started in this time range. `wanted` converts
+    /// each conversation, or returns `None` to skip it. Returns a `too_large` error if there are more than `most`
+    /// results.
     pub(super) async fn conversations<Q: Query<Output = Vec<ConversationView>>, T>(
         &self,
         page_after: impl Fn(Option<ConversationId>) -> Q,
@@ -84,7 +86,8 @@ impl<'a> HistoryRange<'a> {
         }
     }
 
-    /// Returns the presence changes in the range, oldest first, preceded by each agent's last change before the range.
+    /// Returns the agent presence changes in this time range, oldest first. The list begins with each agent's last
+    /// change before the range, which gives their initial presence.
     pub(super) async fn presences(&self) -> Result<Vec<(AgentId, Millis, Presence)>, Problem> {
         let (mut before, mut during) = (BTreeMap::new(), Vec::new());
         let mut from_ms = self.from_ms.saturating_sub(PRESENCES_BEFORE_MS);

@@ -34,13 +34,13 @@ pub struct IntradayParams {
 
 /// The minute-by-minute activity of the conversations that started on one day.
 ///
-/// Each series has one value for every elapsed minute, which is the peak count during that minute.
+/// Each series has one value per elapsed minute: the highest count reached during that minute.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct IntradayReport {
     /// The combined conversation counts of all queues.
     pub all: IntradayCounts,
-    /// The conversation counts of each queue, keyed by queue ID. A conversation counts in the first queue in which it
-    /// waited.
+    /// The conversation counts of each queue, keyed by queue ID. Each conversation is attributed to the first queue it
+    /// entered.
     #[schema(value_type = BTreeMap<String, IntradayCounts>)]
     pub queues: BTreeMap<QueueId, IntradayCounts>,
     /// The peak number of available agents in each minute.

@@ -1,7 +1,7 @@
 //! Simulates past traffic under different routing policies, as `kaiwa replay` does on the command line.
 //!
-//! A simulation occupies one CPU core of the node. Unlike the command, this endpoint therefore limits its size and
-//! duration.
+//! A simulation occupies one of the node's CPU cores, so this endpoint limits its size and duration. The command-line
+//! tool has no such limits.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -52,16 +52,16 @@ pub struct ReplayRequest {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ReplayPolicy {
-    /// The number of a retained policy version.
+    /// The version number of a saved policy to simulate. The version must still be retained.
     pub version: Option<u64>,
-    /// An unsaved policy. It takes precedence over `version`.
+    /// A policy to simulate without saving it. It takes precedence over `version`.
     pub policy: Option<PolicyBody>,
 }
 
 /// The actual and simulated results for a time range.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ReplayResponse {
-    /// The results that actually occurred.
+    /// The actual historical results, as a baseline for the simulated results.
     pub recorded: ReplayRun,
     /// The simulated results of each policy, in the order of the request.
     pub runs: Vec<ReplayRun>,
@@ -74,15 +74,16 @@ pub struct ReplayRun {
     pub all: ReplayMetrics,
     /// The metrics of each queue, keyed by queue name.
     pub queues: BTreeMap<String, ReplayMetrics>,
-    /// The mean share of their time that available agents spent handling conversations. `null` if unknown.
+    /// The mean agent occupancy, which is the share of available time spent handling conversations. `null` if unknown.
     pub occupancy: Option<f64>,
-    /// The distribution of waits of answered conversations, in milliseconds. It has 21 values, from the minimum to the
-    /// maximum in steps of 5 percentiles, and is empty if no conversation was answered.
+    /// The wait times of answered conversations at every fifth percentile, in milliseconds. The 21 values run from the
+    /// minimum to the maximum. Empty if no conversation was answered.
     pub waits_ms: Vec<u64>,
-    /// The number of conversations whose simulated wait exceeded the time that the customer is known to have been
-    /// willing to wait.
+    /// The number of conversations that waited longer in the simulation than the recorded history shows the customer
+    /// would tolerate.
     pub beyond_known_patience: u64,
-    /// Warnings about queues and skills that current agents have but the policy does not define.
+    /// Warnings about queues and skills that are assigned to current agents but are not defined in the simulated
+    /// policy.
     pub notes: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! The wallboard, a live overview of a tenant's queues and agents. Each node caches it for about a second per tenant,
-//! regardless of the number of viewers.
+//! The wallboard, a live overview of a tenant's queues and agents. Each node caches a tenant's wallboard for about a
+//! second, and all viewers share the cached copy.
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -25,7 +25,7 @@ pub struct Wallboard {
     /// The start of the period that `recent` covers, in Unix milliseconds. The period is the current 15-minute interval
     /// and the previous four.
     pub from_ms: u64,
-    /// The current counts of all queues combined.
+    /// The current numbers of conversations and available agents, across all queues.
     pub now: BoardCounts,
     /// The metrics of all queues combined since `from_ms`.
     pub recent: WallboardMetrics,
@@ -37,7 +37,7 @@ pub struct Wallboard {
     pub agents: Vec<BoardAgent>,
     /// The ten conversations that have waited longest, longest first.
     pub longest: Vec<BoardWaiting>,
-    /// The public URLs of the cluster's nodes, to which a client can fail over.
+    /// The public URLs of the cluster's nodes. A client can fail over to any of them.
     pub nodes: Vec<String>,
 }
 
@@ -54,16 +54,17 @@ pub struct WallboardQueue {
     pub sla_threshold_ms: u64,
     /// The ID of the conversation that has waited longest. `null` if none is waiting.
     pub first: Option<ConversationId>,
-    /// The queue's current counts.
+    /// The queue's current numbers of conversations and available agents.
     pub now: BoardCounts,
     /// The queue's metrics since the wallboard's `from_ms`.
     pub recent: WallboardMetrics,
 }
 
-/// The recent metrics on the wallboard. They are defined as in `ReportRow`, and a metric with no data is `null`.
+/// The performance metrics that the wallboard shows for the recent period. Each has the same definition as in
+/// `ReportRow`, and is `null` if there is no data.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct WallboardMetrics {
-    /// The number of conversations offered to the queue.
+    /// The number of conversations that entered the queue, excluding those that were snoozed or moved to another queue.
     pub offered: u64,
     /// The number of conversations that received a first reply from an agent.
     pub answered: u64,
@@ -73,7 +74,7 @@ pub struct WallboardMetrics {
     pub service_level: Option<f64>,
     /// The mean wait of answered conversations, in milliseconds.
     pub average_speed_of_answer_ms: Option<u64>,
-    /// The share of offers that agents accepted, among those that were accepted, declined or expired.
+    /// The share of offers that agents accepted. Only accepted, declined and expired offers are counted.
     pub offer_acceptance: Option<f64>,
     /// The time that agents spent handling conversations, as a share of their handling and idle time.
     pub occupancy: Option<f64>,
@@ -119,7 +120,7 @@ impl Wallboard {
     }
 }
 
-/// A cache of each tenant's wallboard, as JSON. Clones share their entries.
+/// A cache of each tenant's wallboard, serialized as JSON. Clones share the same underlying cache.
 #[derive(Clone)]
 pub struct WallboardCache(TtlCache<TenantId, Bytes>);
 

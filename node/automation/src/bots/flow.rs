@@ -1,7 +1,8 @@
-//! The flow interpreter.
+//! The interpreter for flows, which are scripted bot dialogs.
 //!
-//! A run starts at the step where the flow last waited, and continues until the flow waits again, hands off or ends. It
-//! only collects actions and does not apply them, so live conversations and flow tests use the same code.
+//! Each run resumes at the step that was waiting for the customer's reply. It continues until the flow waits again,
+//! hands off to a human agent or ends. The interpreter collects actions without applying them, so live conversations
+//! and flow tests can share it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,11 +27,11 @@ use crate::knowledge_base::{self, UNANSWERED};
 
 /// The maximum number of steps in one turn. A flow that exceeds it is assumed to loop.
 const STEPS_MAX: usize = 200;
-/// The maximum number of HTTP requests in one turn.
+/// The maximum number of HTTP requests that a flow can make in one bot turn.
 const LOOKUPS_MAX: usize = 8;
-/// The number of invalid answers to a question after which the bot hands off to a human agent.
+/// How many invalid answers a customer can give to one question before the bot hands off to a human agent.
 const ATTEMPTS_MAX: u8 = 3;
-/// The length in bytes to which a customer's unanswered question is truncated before it is stored.
+/// The maximum stored length of a customer's unanswered question, in bytes. Longer questions are truncated.
 const QUESTION_MAX_BYTES: usize = 240;
 
 /// An error that aborts a flow run, caused either by the cluster or by the flow itself.
@@ -48,11 +49,12 @@ impl From<String> for FlowStop {
 struct FlowRun<'a> {
     state: &'a AppState,
     flow: &'a Flow,
-    /// Whether the handoff queue is open, and whether it is staffed.
+    /// The `(open, staffed)` status of the queue that receives handoffs to human agents.
     people: (bool, bool),
     deadline: Instant,
     lookups: usize,
-    /// Whether this is the flow's first turn, in which the customer's message is not an answer to a question.
+    /// Whether this is the flow's first turn. If so, the bot has asked nothing yet, and the customer's message is not
+    /// treated as an answer.
     is_first: bool,
     /// Whether the customer's message is only a greeting.
     is_greeting: bool,
@@ -104,7 +106,8 @@ fn written(value: &Value) -> String {
 }
 
 impl FlowRun<'_> {
-    /// Returns the digest of the customer's saved answers, for [`FlowState::answers`].
+    /// Computes a SHA-256 digest of the customer's saved answers. It is stored in [`FlowState::answers`] to detect
+    /// tampering between turns.
     fn answers(&self) -> String {
         let steps = self.flow.steps.iter();
         let names = steps.filter_map(|step| {
@@ -154,7 +157,7 @@ impl FlowRun<'_> {
         )
     }
 
-    /// Returns the values of the expression variables, in the order of [`Flow::OVER`].
+    /// Returns the current values of the variables that flow expressions can use, in the order of [`Flow::OVER`].
     fn values(&self) -> [Value; 7] {
         let ([attributes, trusted], (open, staffed)) = (self.talk.known(), self.people);
         [
@@ -270,10 +273,11 @@ impl FlowRun<'_> {
         Ok(None)
     }
 
-    /// Processes the customer's answer to the question of `step`, and returns the index of the next step if the answer
-    /// is valid.
+    /// Processes the customer's answer to the question that `step` asked. Returns the index of the next step if the
+    /// answer is valid.
     ///
-    /// Several messages are first tried as one text, and then one by one, newest first.
+    /// If the customer sent several messages, their combined text is tried first. Each message is then tried on its
+    /// own, newest first.
     fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         let said: Vec<String> = [self.talk.text()]
             .into_iter()

@@ -1,4 +1,4 @@
-//! The state of one bot turn, which flows and webhooks read and change.
+//! The working state of one bot turn. Flows and webhook bots read their input from it and add their actions to it.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub(crate) struct BotTurn {
     pub language: String,
     /// The queue for handoffs to human agents.
     pub people: QueueId,
-    /// The customer's messages since the last answer.
+    /// The messages that the customer has sent since the last reply to them.
     pub messages: Vec<String>,
     /// The conversation attributes, including this turn's changes.
     pub attributes: BTreeMap<String, AttributeValue>,
@@ -34,7 +34,8 @@ impl BotTurn {
         self.messages.join("\n")
     }
 
-    /// Returns all attributes and the trusted attributes as two JSON objects, in the form that routing rules see.
+    /// Returns two JSON objects: all conversation attributes, and only the trusted ones. Both use the same format as
+    /// the input to routing rules.
     pub(crate) fn known(&self) -> [Value; 2] {
         <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
             all.into_iter()
@@ -65,7 +66,8 @@ impl BotTurn {
         });
     }
 
-    /// Replaces all actions except the messages with a handoff and an internal note that contains `why`.
+    /// Hands the conversation off to a human agent after an error, with `why` in an internal note. The bot's pending
+    /// messages are kept, and its other pending actions are discarded.
     pub(crate) fn hand_off_with_error(&mut self, why: &str) {
         self.moves = BotActions {
             messages: std::mem::take(&mut self.moves.messages),

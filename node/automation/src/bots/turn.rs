@@ -1,7 +1,7 @@
-//! One turn of a bot in one conversation.
+//! Runs one turn of a bot in a conversation.
 //!
-//! A turn reads the new messages, gets a response from the flow or webhook, and proposes the whole response as one
-//! command.
+//! A turn reads the customer's new messages and gets a response from the bot's flow or webhook. It then submits the
+//! whole response to the state machine as one command.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,7 +29,8 @@ use crate::knowledge_base;
 
 /// The maximum number of recent transcript entries that a bot or language model receives.
 const RECENT_ENTRIES_MAX: usize = 60;
-/// Keywords that request a human agent when sent as a whole message. Most channels have no button for this.
+/// Keywords that trigger a handoff to a human agent when one of them is the customer's entire message. They are needed
+/// because most channels have no button for requesting a human.
 const HANDOFF_KEYWORDS: [&str; 12] = [
     "human",
     "agent",
@@ -73,8 +74,8 @@ pub(crate) async fn recent(
     Ok(all)
 }
 
-/// Returns the customer's messages that come after both the sequence number `read` and the last reply to the customer,
-/// oldest first.
+/// Returns the customer messages that the bot still has to answer, oldest first. Messages up to sequence number `read`,
+/// or before the last reply to the customer, are skipped.
 fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
     let new = entries
         .iter()
@@ -86,8 +87,8 @@ fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
     said
 }
 
-/// Returns the bot's saved state, or `None` if it has none or another agent has had the conversation since it was
-/// saved.
+/// Returns the bot's saved state for this conversation. Returns `None` if there is no saved state, or if another agent
+/// has handled the conversation since it was saved.
 fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<BotState> {
     let saved = view.features.bot.as_ref()?;
     let by_another = |entry: &Entry| entry.seq > saved.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
@@ -96,8 +97,8 @@ fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Op
 
 /// Performs the bot's next action in a conversation: accepting the offer, replying or finishing wrap-up.
 ///
-/// Returns the delay after which to call it again even if nothing changes. An error is a cluster failure, and the
-/// caller retries the turn.
+/// If a delay is returned, the caller should call this function again after that delay, even if the conversation has
+/// not changed. An error indicates a cluster failure, and the caller should retry.
 pub(super) async fn serve(
     state: &AppState,
     tenant: TenantId,
@@ -185,8 +186,8 @@ pub(crate) fn requests_human(talk: &BotTurn) -> bool {
     talk.messages.iter().any(asks)
 }
 
-/// Runs one turn of the bot's flow and updates `progress`. The outer error is a cluster failure, and the inner error is
-/// a flow failure.
+/// Runs one turn of the bot's flow and updates `progress`. The outer `Result` reports a cluster failure, and the inner
+/// `Result` reports an error in the flow itself.
 async fn follow(
     state: &AppState,
     bot: &Bot,

@@ -20,7 +20,7 @@ use super::talk::{BotTurn, message_text};
 use crate::knowledge_base;
 
 const RESPONSE_MAX_BYTES: usize = 96 << 10;
-/// The delay before the first retry. It doubles with each further retry.
+/// The delay before the first retry of a failed request to a bot's webhook. It doubles with each further retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
 #[derive(Default, Deserialize)]
@@ -45,8 +45,8 @@ struct HandoffTarget {
     agent: Option<String>,
 }
 
-/// Calls the bot's webhook and adds the actions in its response to `talk`. The outer error is a cluster failure, and
-/// the inner error is a bot failure.
+/// Calls the bot's webhook and adds the returned actions to `talk`. The outer `Result` reports a cluster failure, and
+/// the inner `Result` reports a failure of the bot.
 pub(super) async fn request_turn(
     state: &AppState,
     bot: &Bot,
@@ -104,7 +104,7 @@ pub(super) async fn request_turn(
     Ok(Ok(()))
 }
 
-/// The reason that one call of a bot failed.
+/// An error from a single request to a bot's webhook.
 enum BotCallError {
     /// The request timed out. If an earlier attempt failed for another reason, that more informative reason is reported
     /// instead.
@@ -113,8 +113,8 @@ enum BotCallError {
     Permanent(String),
 }
 
-/// Calls the webhook and retries transient failures until the bot's timeout, so that customers do not notice a restart
-/// of the bot.
+/// Calls the bot's webhook, retrying transient failures until the bot's timeout expires. The retries hide a brief
+/// restart of the bot's server from customers.
 async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
     let mut why = "the request timed out".to_owned();
     let backoff = ExponentialBuilder::new()

@@ -26,7 +26,7 @@ use crate::bots::talk::attribute;
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
 
-/// A label's name, its description for the model, and its allowed values.
+/// A label for the language model to assign, as `(name, description, allowed values)`.
 pub(super) type LabelSpec<'a> = (&'a str, String, Vec<&'a str>);
 
 pub(super) fn sentiment() -> LabelSpec<'static> {
@@ -38,10 +38,10 @@ pub(super) fn sentiment() -> LabelSpec<'static> {
 }
 
 impl LlmClient<'_> {
-    /// Asks the model to classify `text`. Returns the labels by name, and a description of the model and assistant
-    /// version.
+    /// Asks the language model to classify `text`. Returns the value of each label, keyed by label name, and a string
+    /// that identifies the model and the assistant's version.
     ///
-    /// Values that `wanted` does not list are dropped, so a prompt injection cannot produce arbitrary labels.
+    /// Values that are not listed in `wanted` are dropped, so a prompt injection cannot produce arbitrary labels.
     pub(super) async fn labels<'w>(
         &self,
         customer: &CustomerId,

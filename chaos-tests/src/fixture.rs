@@ -406,6 +406,9 @@ impl Fixture {
 
     /// Fetches the server's explanation of how a conversation was routed. Tests use it to check that the explanation
     /// survives a failover.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
     pub async fn why(&self, of: ConversationId) -> Result<Value> {
         let why = self.rest.get(&format!("/v1/conversations/{of}/explanation")).await?;
         ensure!(

@@ -290,7 +290,7 @@ async fn rate<F: Future<Output: Send> + Send + 'static>(
 
 /// Measures write and read throughput. This benchmark runs only with `--ignored --nocapture`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a benchmark, not a test"]
+#[ignore = "a measurement"]
 async fn throughput() {
     for in_flight in [1_u32, 64, 512] {
         let cluster = Cluster::start(1, 1_000_000).await;

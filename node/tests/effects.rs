@@ -14,13 +14,12 @@ use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
 use parking_lot::Mutex;
-use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
+use super::real_nodes::{Nodes, TENANT, TIMEOUT};
 
 const TENANT_FILE: &str = r#"
 [tenant]
@@ -317,15 +316,13 @@ async fn skipped_llm_calls_are_counted() {
     nodes
         .admin(Method::PUT, "resources/assistant/ours", Some(assistant))
         .await;
+    world.write("ann", 0..1).await;
+    world.assert_echoed("ann", 1).await;
     world.set_failpoint("actors::effect", "panic").await;
 
     // Closing a conversation triggers a summary.
-    let (ann, empty) = (token("k", Role::Customer, "ann"), json!({}));
-    let (_, started) = nodes.call(Method::POST, "conversations", &ann, Some(&empty)).await;
-    let conversation = started["receipt"]["conversation"].as_str().unwrap();
-    let close = format!("conversations/{conversation}/close");
-    let (status, closed) = nodes.call(Method::POST, &close, &ann, Some(&empty)).await;
-    assert_eq!(status, 200, "{closed}");
+    let close = format!("conversations/{}/close", world.peer.lock().conversations["ann"]);
+    nodes.admin(Method::POST, &close, Some(json!({}))).await;
     world
         .wait("a skipped call", async || world.metric(SKIPPED_LLM_CALLS).await > 0)
         .await;

@@ -30,8 +30,9 @@ pub const CAMPAIGN: &str = "staff.campaign";
 /// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
-/// The conversation attribute that is set while a chat's customer and assignee are in a call. It holds the epoch
-/// (sequence number) of the assignment, so it stops applying after a transfer.
+/// The conversation attribute that is set while a chat's customer and assigned agent are in a call. Its value is the
+/// sequence number (epoch) of the agent's assignment. After a transfer, the number no longer matches and the attribute
+/// is ignored.
 pub const IN_CALL: &str = "staff.in_call";
 
 /// The address of a customer or third party, such as an email address, and the channel account used to send to it.

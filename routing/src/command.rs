@@ -27,8 +27,8 @@ mod timer;
 /// The version number of the binary encoding of [`Envelope`]. An envelope with any other number is rejected.
 pub const COMMAND_SCHEMA: u16 = 2;
 
-/// The version of all data that a build stores or sends to other nodes: commands and their effects, snapshots, rows and
-/// frames.
+/// The version of the data format that this build uses for storage and for communication between nodes. It covers
+/// commands and their effects, snapshots, database rows and network frames.
 ///
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
@@ -138,8 +138,8 @@ pub struct Explanation {
     /// The number of conversations that were matched to agents together in one batch, or 0 if this conversation was
     /// matched alone.
     pub batch: u8,
-    /// This routing decision's share of the batch gain. The gain is how much the total match score improved by matching
-    /// several conversations together instead of one at a time. The shares of a batch add up to its gain.
+    /// This decision's share of the improvement in total match score from matching several conversations together
+    /// instead of one at a time. Summing this field over a batch gives the batch's total improvement.
     pub batch_gain: u32,
 }
 
@@ -391,8 +391,8 @@ pub enum Command {
         /// The agent's initial presence status.
         presence: PresenceChange,
     },
-    /// Signs an agent out immediately. Each of their active conversations returns to the front of its queue, unless
-    /// another agent is in it as a conference participant. In that case, that agent takes it over.
+    /// Signs an agent out immediately. If another agent is a conference participant in one of their active
+    /// conversations, that agent takes it over. Their other active conversations return to the front of their queues.
     SignOut {
         /// The agent who signs out.
         agent: AgentId,
@@ -494,8 +494,8 @@ pub enum Command {
     ShareRing {
         /// The queue whose group of backup agents (overflow ring) is opened or closed.
         queue: QueueId,
-        /// The number of the overflow ring (group of backup agents), starting at 1. The ring must be configured to open
-        /// based on the queue's load, not after a fixed wait.
+        /// The number of the overflow ring (group of backup agents), starting at 1. Only rings that open in response to
+        /// queue load are allowed, not those that open after a fixed wait.
         ring: u8,
         /// Whether the overflow ring's backup agents are eligible for the queue's conversations from now on.
         shared: bool,
@@ -546,8 +546,8 @@ pub enum Command {
         /// The new end of the period that the calendar covers, in Unix milliseconds.
         covered_until_ms: Millis,
     },
-    /// Extends the precomputed list of times at which each day starts in the tenant's time zone. Past days are dropped
-    /// from the list.
+    /// Appends to the tenant's precomputed list of day boundaries, which mark the start of each day in its time zone.
+    /// Past days are dropped from the list.
     ExtendDays {
         /// The start of each upcoming day in the tenant's time zone, in Unix milliseconds and ascending order. The
         /// first value must equal the last one that is already stored.
@@ -781,8 +781,8 @@ pub enum Command {
         /// The agent or administrator who views the conversation.
         by: Principal,
     },
-    /// Records in the audit log an administrative change that is stored outside the tenant's state, such as a new token
-    /// signing key.
+    /// Adds an audit log record for an administrative change, such as a new token signing key. It is used for changes
+    /// that are stored outside the tenant's state and would otherwise not be audited.
     RecordChange {
         /// The name of the action, which becomes the audit record's `action` field.
         did: String,
@@ -882,7 +882,8 @@ pub enum Command {
     },
     /// Applies a bot's response or an LLM's analysis to a conversation atomically.
     ApplyTurn(Box<crate::turn::Turn>),
-    /// Moves a closed conversation to another queue after its own was deleted, so that it can be reopened.
+    /// Assigns a new queue to a closed conversation whose queue was deleted. This allows the conversation to be
+    /// reopened.
     ///
     /// A node proposes this command after another command fails with [`crate::rejection::Rejection::QueueDeleted`]. It
     /// has no effect if the conversation's queue exists.
@@ -926,8 +927,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the oldest version of the replicated log's format that can represent this command, including all of its
-    /// fields. The command is rejected until that version is enabled.
+    /// Returns the minimum version of the replicated log's format that this command requires. The command is rejected
+    /// until the cluster has enabled that version.
     pub fn since(&self) -> u16 {
         1
     }

@@ -25,8 +25,8 @@ pub enum ContactUpdate {
         /// Whether the address belongs to the customer. `false` removes it.
         theirs: bool,
     },
-    /// Merges another customer ID into this contact, or undoes such a merge. The contact includes the data recorded
-    /// under merged IDs.
+    /// Merges another customer ID into this contact, or undoes such a merge. While the IDs are merged, the contact's
+    /// profile includes the data recorded under both.
     Merge {
         /// Another customer ID that belongs to the same person.
         other: CustomerId,

@@ -263,8 +263,9 @@ pub enum Event {
         /// The rating, from 1 (worst) to 5 (best).
         rating: u8,
     },
-    /// The metrics of a 15-minute interval were removed from the replicated state and must be stored. Late data can
-    /// produce further events with the same key, whose metrics must be summed.
+    /// A 15-minute reporting interval's metrics were removed from the replicated state and must now be saved to
+    /// storage. If data arrives late, this event can repeat with the same key, and the metrics must then be added
+    /// together.
     ReportClosed {
         /// The 15-minute interval and the queue, agent or tenant that the metrics cover.
         key: RowKey,
@@ -325,8 +326,8 @@ pub struct Entry {
     pub conversation: ConversationId,
     /// The entry's position in the transcript, starting at 1. Messages, notes and status changes share one sequence.
     pub seq: Seq,
-    /// The sequence number of the previous entry that the customer may see, or 0 if there is none. Clients use it to
-    /// detect gaps.
+    /// The sequence number of the previous entry that is visible to the customer, or 0 if there is none. A customer's
+    /// client uses it to tell a missed entry from a hidden one.
     pub prev_for_customer: Seq,
     /// The time at which the entry was written, in Unix milliseconds.
     pub at_ms: Millis,
@@ -637,8 +638,8 @@ pub struct ConversationView {
     pub last_seq_for_customer: Seq,
     /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: Millis,
-    /// The time from which the conversation's wait is measured, in Unix milliseconds. Transfers and requeues do not
-    /// reset it.
+    /// The start of the conversation's wait for an agent, in Unix milliseconds. It is not reset when the conversation
+    /// is transferred or requeued.
     pub since_ms: Millis,
     /// Whether the customer is present. It is `false` after they disconnect, until they return or write.
     pub customer_present: bool,
@@ -664,16 +665,18 @@ pub struct ConversationView {
     pub callback: Option<String>,
     /// The name of the routing rule that classified the conversation, if one matched.
     pub rule: Option<String>,
-    /// A bit mask that records which of the queue's relaxation steps have lowered the conversation's skill
-    /// requirements. Bit n is set if step n was applied in the current queue.
+    /// A bit mask of the relaxation steps applied in the current queue, with bit n set for step n. A relaxation step
+    /// lowers the skill requirements of a conversation that has waited too long.
     pub relaxed: u8,
     /// The customer satisfaction (CSAT) rating from 1 to 5, if the customer gave one.
     pub rating: Option<u8>,
     /// The first queue that admitted the conversation, if any.
     pub entered: Option<QueueId>,
-    /// The skills that an agent must have, as they were before a long wait relaxed any of them.
+    /// The skills that an agent must have to handle the conversation. These are the original requirements, even if the
+    /// queue has since relaxed them because of a long wait.
     pub required: Vec<Requirement>,
-    /// The skills that make an agent a better match, as they were before a long wait relaxed any of them.
+    /// The skills that make an agent a better match but are not required. These are the original preferences, even if
+    /// the queue has since relaxed them because of a long wait.
     pub preferred: Vec<Requirement>,
     /// The conditions that an agent's attributes must satisfy.
     pub selectors: Vec<Selector>,

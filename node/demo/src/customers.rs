@@ -122,8 +122,8 @@ struct Chat<'a> {
     name: &'a str,
     lines: VecDeque<&'static str>,
     still_there: &'static str,
-    /// Set when a node is killed, so that the customer sends an extra message to measure the failover delay. The value
-    /// counts the kills and keeps the message text unique.
+    /// Set when a node is killed, to make the customer send an extra message that measures the failover delay. The
+    /// value is the number of kills so far, and is appended to the message to keep its text unique.
     nudge: Option<u64>,
     thanks: Option<&'static str>,
     answered: bool,

@@ -91,7 +91,8 @@ impl Fixture {
         }
     }
 
-    /// Waits for the acknowledgment of a command other than a message, and records its latency.
+    /// Waits for the server to acknowledge a command, and records the latency in the demo's outage statistics. Use it
+    /// for commands other than chat messages.
     pub(super) async fn done(&self, pending: PendingAck) -> Result<Ack, ClientError> {
         let sent = Instant::now();
         let result = pending.await;
@@ -102,7 +103,7 @@ impl Fixture {
     }
 }
 
-/// A wrapper around a simulated client's event stream that records reconnects and missed transcript entries in the
+/// A wrapper around a simulated client's event stream. It records reconnects and missed transcript entries in the
 /// demo's statistics.
 pub(super) struct Connected {
     events: ClientEvents,

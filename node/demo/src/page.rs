@@ -26,8 +26,8 @@ const PAGE: &str = include_str!("page.html");
 const SHOP: &str = include_str!("shop/index.html");
 /// The maximum number of activity log lines in one response.
 const LINES_MAX: usize = 120;
-/// The header required to kill or start a node, as CSRF protection. Other origins need a CORS preflight to send it,
-/// which this server never approves.
+/// The HTTP header that a request must include to kill or start a node. It prevents CSRF: other sites can send it only
+/// after a CORS preflight, which this server never approves.
 const OURS: &str = "x-kaiwa-demo";
 
 /// The shared state of the demo page's handlers.
@@ -74,7 +74,8 @@ pub(super) fn router(page: Page) -> Router {
         .with_state(page)
 }
 
-/// Rejects requests whose `Host` is not local. The page contains tokens, so it must resist DNS rebinding.
+/// Rejects requests whose `Host` header does not name the local machine. This prevents other sites from using DNS
+/// rebinding to read the access tokens on the demo page.
 async fn for_this_machine(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let name = host.and_then(|host| host.rsplit_once(':').map_or(Some(host), |(name, _)| Some(name)));
@@ -207,8 +208,8 @@ async fn state(State(page): State<Page>, Query(After { after }): Query<After>) -
     ([(header::CACHE_CONTROL, "no-store")], axum::Json(body))
 }
 
-/// Returns a link to `page` on the node `at`, or on the first node. The token is in the URL fragment, which browsers do
-/// not send to servers.
+/// Returns a link to `page` that signs the user in with `token`. The base URL is `at`, or the first of `urls` if `at`
+/// is `None`. The token goes in the URL fragment, which browsers do not send to servers.
 pub(super) fn link(urls: &[String], at: Option<&str>, page: &str, token: &str) -> Value {
     let at = at.or(urls.first().map(String::as_str)).unwrap_or_default();
     Value::String(format!("{at}/{page}#token={token}"))

@@ -34,8 +34,8 @@ const COACH: &str = "the coach";
 /// The kinds of resources that a practice session copies from an existing tenant file.
 const KINDS: [&str; 4] = [CannedResponse::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
 
-/// The script of a simulated customer: the opening message, answers to the agent's questions, and the reply or transfer
-/// that resolves the request.
+/// The script of a simulated customer. It defines their opening message, their answers to the agent's questions, and
+/// which reply or transfer resolves their request.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Customer {

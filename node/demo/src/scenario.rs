@@ -137,7 +137,8 @@ const TOPICS: [Topic; 4] = [
     },
 ];
 
-/// Generates a random customer. `number` and `run` make the name unique.
+/// Generates a simulated customer with a random name, language and topic. `number` and `run` are included in the name
+/// to make it unique.
 pub(super) fn visitor(number: u64, run: u32, rng: &mut impl Rng) -> Visitor {
     let name = NAMES.choose(rng).unwrap_or(&NAMES[0]);
     let topic = TOPICS.choose(rng).unwrap_or(&TOPICS[0]);

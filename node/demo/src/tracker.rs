@@ -1,7 +1,8 @@
 //! Statistics about the demo's simulated clients. Each conversation's acknowledged messages are kept in a [`Ledger`]
 //! until they have been compared with the stored transcript.
 //!
-//! A message is identified by its sender and text. The scenarios never repeat a sentence within a conversation.
+//! A message is identified by its sender and text. This is unambiguous because simulated clients never repeat a message
+//! within a conversation.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -60,13 +61,14 @@ pub(super) struct Outage {
     /// The longest time that a command waited for its acknowledgment after the node was killed, in milliseconds. Only
     /// commands that were already pending or were sent in the next five seconds count.
     pub longest_ack_ms: u64,
-    /// The number of acknowledged commands in the sample that `longest_ack_ms` is taken from.
+    /// The number of commands whose acknowledgment latency was measured during the outage.
     pub acknowledgements: u64,
     /// The number of clients that lost their connection and reconnected.
     pub disconnected: u64,
     /// The longest time that a client took to reconnect, in milliseconds.
     pub longest_reconnect_ms: u64,
-    /// The time without a leader, in milliseconds, for each shard that the node led.
+    /// How long each shard took to elect a new leader, in milliseconds, by shard ID. Only shards that the killed node
+    /// was leading are included.
     pub elections: BTreeMap<u32, u64>,
     #[serde(skip)]
     since: Instant,
@@ -158,7 +160,8 @@ impl Tracker {
         waited(state, took);
     }
 
-    /// Records the latency of a command other than a message. It affects only the outage statistics.
+    /// Records how long the server took to acknowledge a command other than a chat message. The latency is used only to
+    /// measure the impact of a killed node.
     pub(super) fn done(&self, took: Duration) {
         waited(&mut self.state.lock(), took);
     }
@@ -194,7 +197,7 @@ impl Tracker {
         self.state.lock().totals.gave_up += 1;
     }
 
-    /// Counts a gap that a client detected between transcript entries.
+    /// Increments the number of times that a client detected a missing transcript entry.
     pub(super) fn gap(&self) {
         self.state.lock().totals.gaps += 1;
     }
@@ -224,10 +227,10 @@ impl Tracker {
         }
     }
 
-    /// Records that `shard` has elected a leader to replace the node `lost_by`.
+    /// Records that `shard` has elected a new leader after its previous leader, node `lost_by`, was killed.
     ///
-    /// Returns the milliseconds since that node was killed. Returns `None` if the election is already recorded or was
-    /// not caused by the latest outage.
+    /// Returns the time since the kill, in milliseconds. Returns `None` if the election is already recorded or was not
+    /// caused by the latest outage.
     pub(super) fn elected(&self, shard: u32, lost_by: u64) -> Option<u64> {
         let mut state = self.state.lock();
         let outage = state.outage.as_mut().filter(|outage| outage.node == lost_by)?;
@@ -240,7 +243,7 @@ impl Tracker {
         Some(took_ms)
     }
 
-    /// Returns the impact of the most recent node kill, if any.
+    /// Returns statistics on how the most recently killed node affected clients, or `None` if no node has been killed.
     pub(super) fn outage(&self) -> Option<Outage> {
         self.state.lock().outage.clone()
     }

@@ -20,7 +20,8 @@ use runtime::clock::now_ms;
 pub(super) type Nodes = Arc<tokio::sync::Mutex<LocalCluster>>;
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// The polling interval just after a node is killed, short enough to time the election.
+/// The interval for polling node status just after a node is killed. It is short so that the duration of the leader
+/// election can be measured accurately.
 const LOOK_EVERY_CLOSELY: Duration = Duration::from_millis(25);
 const CLOSELY_FOR: Duration = Duration::from_secs(3);
 const TENANT_EVERY: Duration = Duration::from_secs(1);
@@ -92,8 +93,8 @@ struct Watch {
     was_alive: BTreeMap<u64, bool>,
     /// The last known leader and term of each shard, retained while the shard has no leader.
     led: BTreeMap<u32, (u64, u64)>,
-    /// The customer and phase last written to the activity log for each conversation in the demo user's queue, by
-    /// conversation ID.
+    /// The last logged customer and phase of each conversation, by conversation ID. It covers only the queue reserved
+    /// for the person running the demo.
     yours_told: HashMap<String, String>,
 }
 

@@ -63,8 +63,8 @@ pub enum Timer {
         /// The agent who has not reconnected.
         agent: AgentId,
     },
-    /// Discards the command results that are kept to deduplicate retries, for clients that have been inactive for a
-    /// day.
+    /// Discards the cached command results of clients that have been inactive for a day. These results are kept only to
+    /// deduplicate retries.
     ExpireIdempotency,
     /// Runs a step that relaxes a waiting conversation's skill requirements.
     Relaxation {
@@ -114,7 +114,7 @@ pub enum Timer {
     },
     /// Ends a 15-minute reporting interval.
     QuarterHour,
-    /// Adds conversations to a queue that could not take them earlier because it was full or closed.
+    /// Moves deferred conversations into a queue. They were put on hold earlier because the queue was full or closed.
     AdmitDeferred {
         /// The queue that can admit conversations again.
         queue: QueueId,

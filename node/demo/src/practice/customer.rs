@@ -17,8 +17,8 @@ const GOODBYE: Duration = Duration::from_secs(20);
 /// The threshold for a slow reply. If the agent takes longer, the scripted customer's rating drops by one star, or by
 /// two if the agent takes more than twice as long.
 const SLOW: Duration = Duration::from_secs(45);
-/// The number of unhelpful replies that lowers the scripted customer's rating by one star. The customer leaves after
-/// more than twice this number.
+/// The number of unhelpful agent replies that costs one star in the scripted customer's rating. If the agent sends more
+/// than twice as many, the customer leaves the conversation.
 const WRONG_MAX: u32 = 2;
 /// The range of a customer's simulated typing time, in milliseconds.
 const TYPING_MS: std::ops::Range<u64> = 1_500..4_000;
@@ -149,8 +149,8 @@ pub(super) async fn come(
 }
 
 impl Chat<'_> {
-    /// Plays the scripted customer until they leave or the conversation is closed. Returns whether it was closed, and
-    /// the rating comment to use if the customer was not helped.
+    /// Runs the customer's script until the customer leaves or the conversation is closed. Returns a pair: whether the
+    /// conversation was closed, and the complaint to submit with the rating if the customer was not helped.
     async fn go(&mut self, events: &mut ClientEvents, told: &Coach) -> (bool, &'static str) {
         loop {
             let patience = match (self.helped, self.first_reply) {

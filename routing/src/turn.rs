@@ -43,8 +43,8 @@ pub struct Turn {
     /// The conversation's new priority. It is ignored if it is lower than the current one or the conversation is not
     /// open.
     pub priority: Option<u8>,
-    /// The actions of the bot that is assigned to the conversation, as (bot's agent ID, assignment epoch, actions).
-    /// `None` if the turn only updates metadata.
+    /// The actions to take on behalf of the assigned bot, with the bot's agent ID and the epoch (fencing token) of its
+    /// assignment. `None` if the turn only updates metadata.
     pub owner: Option<(AgentId, Epoch, BotActions)>,
 }
 

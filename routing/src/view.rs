@@ -56,8 +56,7 @@ pub struct Demand {
     pub offers: u64,
     /// Whether the conversation arrived outside business hours and cannot be offered until its queue opens.
     pub awaits_opening: bool,
-    /// The conversation's preferred agent, if routing did not wait for them (or stopped waiting) because they were
-    /// unavailable.
+    /// The conversation's preferred agent, if they were passed over because they could not take it in time.
     pub skipped_agent: Option<AgentId>,
 }
 
@@ -229,8 +228,9 @@ pub(crate) struct Pace<'a> {
 }
 
 impl Pace<'_> {
-    /// Returns which limit (rate limit or warm-up) blocks another offer to the agent, and until when. Returns `None` if
-    /// neither does. The time is `u64::MAX` if waiting alone will not lift the limit.
+    /// Checks whether the agent's rate limit or post-sign-in warm-up blocks another offer. Returns the limit and the
+    /// time at which it lifts, or `None` if neither applies. The time is `u64::MAX` if waiting alone will not lift the
+    /// limit.
     pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoCapacity, Millis)> {
         let rate = self
             .rate_until(now_ms)
@@ -306,8 +306,8 @@ pub struct QueueView {
     pub settings: Arc<QueueSettings>,
     /// The version of the settings. It increases with each change and is normally the log index of that change.
     pub version: u64,
-    /// A bit mask of the tiers of backup agents that are currently eligible for all of the queue's conversations. Bit n
-    /// stands for tier n.
+    /// A bit mask of the backup agent tiers that may currently take any of the queue's conversations. Bit n stands for
+    /// tier n.
     pub shared_rings: u8,
     /// Whether the queue is within its business hours. A queue without a calendar is always open.
     pub open: bool,
@@ -331,8 +331,8 @@ pub struct Views {
     pub rates: Vec<QueueRates>,
     /// The current version of the routing policy, or 0 if none has been configured.
     pub policy_version: u64,
-    /// The scheduling state carried over from earlier routing decisions: round-robin positions, weighted queue
-    /// positions, and when backup agents became eligible.
+    /// The state carried over from earlier routing decisions. It determines which agent and queue are next in rotation,
+    /// and records when backup agents became eligible.
     pub turns: RotationState,
 }
 
@@ -358,23 +358,25 @@ pub struct Mention {
 pub struct RotationState {
     /// The agent who received the last offer in each round-robin queue.
     pub last: BTreeMap<QueueId, AgentId>,
-    /// Each queue's pass value in stride scheduling, used when queues are served by weight. The queue with the lowest
-    /// value is served next.
+    /// Each queue's next turn in virtual time (its pass value in stride scheduling), used when queues are served by
+    /// weight. The queue with the lowest value is served next.
     pub passes: BTreeMap<QueueId, u128>,
-    /// The global pass value in stride scheduling, used when queues are served by weight. It is the virtual time at
-    /// which a queue was last served.
+    /// The current virtual time of weighted queue selection (the global pass value in stride scheduling). A queue that
+    /// has been idle resumes from this value, so it cannot save up turns.
     pub pass: u128,
     /// When each tier of backup agents became eligible for all of a queue's conversations, in Unix milliseconds. Keyed
     /// by (queue, tier).
     pub shared_since_ms: BTreeMap<(QueueId, u8), Millis>,
 }
 
-/// Advances stride scheduling after a queue is served. `pass` is the queue's pass value (the virtual time at which it
-/// is due), and `all` is the global pass value.
+/// Computes a queue's next turn after it is served, using stride scheduling. A higher `weight` gives more frequent
+/// turns.
 ///
-/// Returns the virtual time at which the queue was served, and its new pass value.
+/// `pass` is the virtual time at which the queue was due, and `all` is the scheduler's current virtual time. Returns
+/// the virtual times of this turn and the next.
 pub(crate) fn stride(pass: u128, all: u128, weight: u32) -> (u128, u128) {
-    /// The virtual time between two turns of a queue with weight 1.
+    /// The distance between two turns of a queue with weight 1, in the scheduler's virtual time. It is large so that
+    /// dividing it by a weight loses little precision.
     const STRIDE: u128 = 1 << 32;
     let start = pass.max(all);
     (start, start.saturating_add(STRIDE / u128::from(weight.max(1))))

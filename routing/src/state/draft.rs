@@ -77,7 +77,8 @@ pub(crate) struct Changes {
 }
 
 impl<'a> Draft<'a> {
-    /// Creates an empty draft on top of `base`. `room` is an empty buffer to reuse for the events.
+    /// Creates an empty set of uncommitted changes to the tenant `base`. `room` is an empty buffer that is reused for
+    /// the command's events.
     pub(super) fn new(base: &'a Tenant, moment: LogPosition, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
         let LogPosition { index, at_ms } = moment;
         let changes = Changes {
@@ -272,13 +273,14 @@ impl<'a> Draft<'a> {
         self.changes.interval_ended = true;
     }
 
-    /// Records that the command fired a queue's timer for admitting conversations that it could not take earlier.
+    /// Records that the command fired a queue's `AdmitDeferred` timer. The commit then sets the timer again if
+    /// conversations are still waiting to enter the queue.
     pub(super) fn mark_deferred_admitted(&mut self) {
         self.changes.admit_deferred = true;
     }
 
-    /// Records whose turn an offer used under round-robin assignment or weighted queue selection, so that later routing
-    /// decisions continue the rotation.
+    /// Records which agent and queue an offer went to. Round-robin assignment and weighted queue selection use this to
+    /// decide whose turn is next.
     pub(super) fn record_offer_turn(&mut self, turn: OfferTurn) {
         self.changes.turn = Some(turn);
     }

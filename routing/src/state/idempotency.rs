@@ -18,9 +18,10 @@ use crate::settings::{Calendar, Classification};
 
 pub(crate) type WindowKey = (Principal, u64);
 
-/// The maximum encoded size of an [`Answer`] in bytes, which is the sum of the maximum sizes of its six fields.
+/// The maximum size in bytes of one encoded command result ([`Answer`]). It is the sum of the maximum sizes of the six
+/// fields.
 const ANSWER_MAX_BYTES: usize = 62;
-/// The framing overhead of each encoded [`Answer`]: one length byte before it and one after it.
+/// The bytes of framing around each encoded command result ([`Answer`]): one length byte before it and one after it.
 const LENGTHS_BYTES: usize = 2;
 
 /// An idempotency window: the results of one client instance's recent commands, kept so that a retry gets the original
@@ -204,9 +205,10 @@ impl Window {
         }
     }
 
-    /// Returns the byte offset of the result for `number`, or `Err` with the offset at which to insert it.
+    /// Returns the byte offset of the stored result of command `number`, or `Err` with the offset at which to insert
+    /// it.
     ///
-    /// The search runs backward, because pipelined commands are applied almost in order.
+    /// Commands arrive almost in order, so the search starts from the newest result.
     fn place_of(&self, number: u64) -> Result<usize, usize> {
         let mut end = self.packed.len();
         while end > 0 && number <= self.newest {
@@ -299,7 +301,7 @@ impl Window {
     }
 }
 
-/// Decodes the next result and advances `packed` past it. Returns `None` at the end.
+/// Decodes the next stored command result and advances `packed` past it. Returns `None` at the end of the buffer.
 fn take(packed: &mut &[u8]) -> Option<Answer> {
     let length = usize::from(*packed.first()?);
     let bytes = packed.split_off(..length + LENGTHS_BYTES)?;

@@ -48,8 +48,8 @@ pub(crate) struct Report {
     pub meters: ChunkedMap<AgentId, Meter>,
     /// The recently resolved conversations by customer, used to detect repeat contacts.
     pub resolutions: Resolutions,
-    /// For each queue, the sum of its customers' wait times since a customer last abandoned, in milliseconds. It is
-    /// used to estimate customer patience.
+    /// For each queue, the total time that customers have waited since the last abandonment, in milliseconds. It is
+    /// used to estimate how long customers wait before giving up.
     pub waited_ms: BTreeMap<QueueId, u64>,
 }
 
@@ -89,7 +89,8 @@ struct ReportFold<'a> {
     outcomes: BTreeMap<ConversationId, CloseOutcome>,
     /// The agents whose time metrics have already been brought up to date for this command.
     met: BTreeSet<AgentId>,
-    /// The events that updating the metrics has produced. Events for evicted metrics are added separately.
+    /// The events generated while updating the metrics. This excludes the `ReportClosed` events for metrics that are
+    /// evicted from memory.
     told: Vec<Event>,
 }
 

@@ -158,11 +158,11 @@ pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rej
     )
 }
 
-/// Validates an attribute change that may come from a customer. Both the overall limits and the limits on
-/// customer-writable attributes apply.
+/// Validates a change to a conversation's attributes that may come from a customer. Both the overall limits and the
+/// limits on customer-writable attributes apply.
 ///
-/// Bots and the platform can push the customer-writable attributes over their limits. In that case, a change is still
-/// accepted if it adds no keys or bytes to them.
+/// The customer-writable attributes may already exceed their limits, because bots and the server can also write them. A
+/// change is then still accepted if it adds no keys and does not increase their size.
 pub(crate) fn supplied_attributes(
     before: &BTreeMap<String, Value>,
     after: &BTreeMap<String, Value>,

@@ -143,8 +143,8 @@ pub(crate) fn finish(
     Ok(receipt)
 }
 
-/// Returns the author to record for a file. It is determined again when the upload finishes, because the assignee may
-/// have changed.
+/// Returns the transcript author for a file uploaded by `by`. This is called again when the upload finishes, because
+/// the conversation may have been reassigned in the meantime.
 fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
     let row = d.conversation(conversation)?;
     let participants = &row.features().external_participants;

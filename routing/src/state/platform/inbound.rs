@@ -1,7 +1,7 @@
-//! Inbound messages from channel providers.
+//! Inbound messages from channel providers, such as email and SMS services.
 //!
-//! One command decides which conversation a message belongs to. Two messages that reach two nodes at once therefore create one conversation,
-//! and a provider's redelivery changes nothing.
+//! A single command both selects the conversation and adds the message. As a result, two messages from one customer
+//! create only one conversation, even if they reach different nodes at once. Redelivered messages are ignored.
 
 use super::outbox;
 use super::outbox::push_bounded;
@@ -192,8 +192,8 @@ fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'
         || row.attributes.get(EMAIL).is_some_and(is_given)
 }
 
-/// Records the delivery status of an outbound message. A status for an unknown provider ID is stored until that ID is
-/// known.
+/// Records the delivery status of an outbound message. The status can arrive before the provider has returned the
+/// message's ID, in which case it is saved and applied later.
 pub(crate) fn update_delivery_status(
     d: &mut Draft<'_>,
     sent: &SentMessage,

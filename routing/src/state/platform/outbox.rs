@@ -21,8 +21,8 @@ use crate::state::rows::conversation::{Alarm, Conversation};
 /// The unsent messages of one conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outbox {
-    /// The sequence number of the first transcript entry that the outbox tracks. Earlier entries were written in a web
-    /// chat.
+    /// The sequence number of the first transcript entry that the outbox tracks. Earlier entries need no delivery,
+    /// because the customer was using web chat at the time.
     pub tracked_from: Option<Seq>,
     /// The messages that the channel provider has not accepted yet, oldest first.
     pub unsent: Vec<Unsent>,
@@ -32,9 +32,10 @@ pub(crate) struct Outbox {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unsent {
     pub seq: Seq,
-    /// The destination address, which is fixed when the message is posted. Changing it later could lose the message.
-    /// Each channel account reads the event feed independently, and the new account may already have passed this
-    /// message.
+    /// The destination address, which is fixed when the message is posted.
+    ///
+    /// Redirecting the message to another channel account could lose it. Accounts read the event feed independently, so
+    /// the other account may already have skipped it.
     to: ChannelAddress,
     deadline_ms: Millis,
 }

@@ -91,8 +91,8 @@ pub(crate) fn change(
     })
 }
 
-/// Signs out the agent of each bot that `changes` deletes. This must happen in the same command, because afterward the
-/// agent cannot be distinguished from an externally hosted bot.
+/// Signs out the agent account of each bot that `changes` deletes. This cannot wait for a later command, because
+/// without its configuration the account looks like that of an externally hosted bot.
 fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     let before = d.base();
     for change in changes {
@@ -107,8 +107,8 @@ fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Resul
     Ok(())
 }
 
-/// Saves how far a resource has processed the event feed, provided that its checkpoint's revision equals `expected`
-/// (compare-and-swap). This emits no event and does not change the resource's version.
+/// Saves the event feed position of a consumer, such as a webhook. The update succeeds only if the stored checkpoint's
+/// revision equals `expected` (compare-and-swap). It emits no event and does not change the resource's version.
 pub(crate) fn checkpoint(
     d: &mut Draft<'_>,
     resource: &ResourceId,
@@ -182,7 +182,7 @@ fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), R
     Ok(())
 }
 
-/// Returns the first resource that references `needed`, if any.
+/// Returns the first configuration resource that depends on the queue or resource `needed`, if any.
 pub(crate) fn first_dependent<'d>(d: &'d Draft<'_>, needed: &Needed) -> Option<&'d ResourceId> {
     let mut all = d.resources();
     all.find(|(_, row)| row.needs.contains(needed)).map(|(id, _)| id)

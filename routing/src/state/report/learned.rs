@@ -62,8 +62,8 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Updates a queue's estimate of customer patience and its recent service level when a customer is answered or
-    /// abandons.
+    /// Updates a queue's recent service level and its estimate of customer patience (how long customers wait before
+    /// giving up). Called when a customer is answered or abandons the queue.
     ///
     /// Mean patience is estimated as the total waiting time per abandonment. This assumes exponentially distributed
     /// patience, with answered waits as censored observations (Brown et al. 2005, §5). The sum of all waits between two

@@ -12,8 +12,8 @@ use crate::state::rows::conversation::{Conversation, Stage};
 pub(crate) struct Leg {
     /// The time when this assignment's measurements were last updated, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The agent's cumulative `attention` counter as of `at_ms`. The counter's growth since then is this conversation's
-    /// share of the agent's time.
+    /// The agent's running total of time per conversation (`Meter::attention`) at `at_ms`. Subtracting it from the
+    /// current total gives this conversation's share of the agent's time since then.
     pub attention_then: u64,
     pub crowd_then_ms: u64,
     pub talk_ms: u64,
@@ -21,8 +21,8 @@ pub(crate) struct Leg {
     pub wrap_ms: u64,
     /// The conversation's share of the agent's time, in units of 1/[`crate::report::ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// The time integral of the agent's number of concurrent conversations, excluding periods when this conversation
-    /// was paused. Dividing it by the unpaused time in milliseconds gives the average concurrency.
+    /// The number of conversations that the agent was handling, summed over each millisecond in which this one was not
+    /// paused. Dividing it by the unpaused time gives the average concurrency.
     pub crowd_ms: u64,
 }
 

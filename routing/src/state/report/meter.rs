@@ -24,11 +24,11 @@ pub(crate) struct Meter {
     pub held: u32,
     /// The number of the agent's capacity units that their conversations occupy.
     pub used: u32,
-    /// The agent's capacity for utilization metrics, in capacity units. It is their full usable capacity while they are
-    /// available, and only the units in use otherwise.
+    /// The capacity units that count as the denominator of the agent's utilization. This is their full usable capacity
+    /// while they are available. In any other status, it is only the units in use.
     pub offered: u32,
-    /// A running total of the agent's time per conversation, in units of 1/[`ATTENTION_ONE`] ms. Each period adds its
-    /// duration divided by the number of concurrent conversations.
+    /// A running total that divides the agent's time equally among concurrent conversations, in units of
+    /// 1/[`ATTENTION_ONE`] ms. For example, a minute spent on three conversations adds 20 seconds.
     pub attention: u64,
     /// The agent's number of concurrent conversations integrated over time, in conversation-milliseconds.
     pub crowd_ms: u64,
@@ -51,7 +51,8 @@ impl Meter {
         }
     }
 
-    /// Adds `span_ms` milliseconds at the meter's current status and load to the totals in `time`.
+    /// Adds a period of `span_ms` milliseconds to an agent's totals in `time`. The agent's current status and load
+    /// determine which totals increase, such as available, handling or idle time.
     pub(crate) fn time(&self, span_ms: u64, time: &mut AgentTime) {
         let if_so = |so: bool| if so { span_ms } else { 0 };
         time.signed_in_ms += if_so(self.signed_in);
@@ -120,8 +121,9 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Returns an agent's running totals `(attention, crowd_ms)`, which measure time per conversation and concurrency
-    /// over time (see [`Meter`]). Returns zeros if the agent's time is not being tracked.
+    /// Returns an agent's running totals `(attention, crowd_ms)`, or zeros if their time is not being tracked. The
+    /// first is elapsed time divided by the number of concurrent conversations, and the second is elapsed time
+    /// multiplied by it. See [`Meter`].
     pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64) {
         let meter = self.report.meters.get(&agent);
         meter.map_or((0, 0), |meter| (meter.attention, meter.crowd_ms))

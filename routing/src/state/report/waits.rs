@@ -17,8 +17,8 @@ use crate::ids::{Millis, QueueId};
 use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-/// A starting point for measuring a customer's wait. Besides the timestamp, it stores the conversation's total excluded
-/// time so far, so that later snoozes and closed hours can be subtracted.
+/// A starting point for measuring a customer's wait. Time spent snoozed or outside business hours does not count as
+/// waiting, so the mark also stores how much such time had already accumulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WaitMark {
     at_ms: Millis,
@@ -28,8 +28,8 @@ pub(crate) struct WaitMark {
 /// A wait for an agent's first reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wait {
-    /// The conversation's arrival time. First response time is measured from it even if the conversation was snoozed
-    /// since.
+    /// The conversation's arrival time, from which first response time is measured. Snoozing the conversation does not
+    /// reset it.
     came: WaitMark,
     /// The start of the current wait, or `None` while the conversation is snoozed.
     began: Option<WaitMark>,

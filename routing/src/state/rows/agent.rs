@@ -136,8 +136,8 @@ impl Agent {
         self.trim_recent();
     }
 
-    /// Drops the oldest of the agent's recorded offer times, keeping at most as many as the rate limit allows per
-    /// window.
+    /// Trims the agent's list of recent offer times to the number of offers that their rate limit allows per window.
+    /// The oldest times are dropped first.
     pub(crate) fn trim_recent(&mut self) {
         let counted = self.settings.rate.map_or(0, |rate| usize::from(rate.max));
         let surplus = self.recent.len().saturating_sub(counted);

@@ -81,14 +81,15 @@ pub(crate) struct ConversationExtras {
     pub participants: Vec<(AgentId, Role)>,
     /// The pending invitations as `(agent, role, deadline)`, sorted by agent.
     pub invited: Vec<(AgentId, Role, Millis)>,
-    /// The condition that ends the current snooze, if there is one.
+    /// The condition that will wake the conversation, if it is snoozed.
     pub schedule: Option<Schedule>,
     /// The address at which the customer asked to be called back.
     pub callback: Option<Arc<str>>,
     /// The customer satisfaction (CSAT) rating, if one was given.
     pub rating: Option<u8>,
-    /// Whether the conversation is offered to agents even while the customer is disconnected. This applies if it was
-    /// scheduled, waited outside business hours, or has an unanswered message.
+    /// Whether the conversation can be offered to agents while the customer is disconnected. This is set when the
+    /// customer expects a later reply: the conversation was scheduled, waited outside business hours, or has an
+    /// unanswered message.
     pub promised: bool,
     /// Tags, mentions, external participants and other feature state.
     pub features: Features,
@@ -201,7 +202,8 @@ pub(crate) struct Conversation {
     pub answered: bool,
     /// Whether an agent has written to the customer.
     pub replied: bool,
-    /// A bitmask of the queue's escalation steps that have fired since the conversation entered the queue.
+    /// A bitmask of the escalation steps that have fired since the conversation entered its queue. An escalation step
+    /// is an action that the queue takes after a configured wait.
     pub escalated: u8,
     pub started_at_ms: Millis,
     /// The time used to order the conversation in its queue. An earlier time means that it has waited longer.
@@ -214,11 +216,11 @@ pub(crate) struct Conversation {
     pub queue_since_ms: Millis,
     /// The requirements that an agent must meet. Conversations with equal requirements share one allocation.
     pub needs: Arc<RoutingRequirements>,
-    /// A bitmask of the relaxation steps applied in the current queue. Each step lowers or drops a skill requirement
-    /// after a wait.
+    /// A bitmask that records which of the queue's skill relaxation steps have been applied. Each step lowers or drops
+    /// a skill requirement once the conversation has waited long enough.
     pub relaxed: u8,
-    /// A bitmask of the tiers of backup agents that have become eligible for the conversation since it entered the
-    /// queue.
+    /// A bitmask of the backup agent tiers that may take this conversation. Bit n is set if tier n has become eligible
+    /// since the conversation entered the queue.
     pub rings: u8,
     pub offers: SparseBox<Offers>,
     /// The conversation's pending deadlines as `(kind, due time)`, sorted by kind and without duplicates.
@@ -472,8 +474,8 @@ impl Conversation {
             .chain(beside)
     }
 
-    /// Returns the sort key of a paused conversation that will resume once its assignee has capacity. Returns `None`
-    /// for any other conversation.
+    /// Returns the key that orders paused conversations for automatic resumption: by assignee, then oldest first.
+    /// Returns `None` unless this conversation is waiting for its assignee to have capacity.
     pub(crate) fn returning(&self) -> Option<(AgentId, Millis, u64, ConversationId)> {
         let owner = self.stage.agent().filter(|_| self.returns)?;
         Some((owner, self.since_ms, self.arrival, self.id))
@@ -516,8 +518,8 @@ impl Conversation {
         self.extras.as_ref().and_then(|extras| extras.callback.as_deref())
     }
 
-    /// Returns the rarely used fields for modification, allocating them if necessary. [`Self::compact`] frees them if
-    /// they are all at their defaults.
+    /// Returns the conversation's rarely used fields for modification, allocating them if necessary. [`Self::compact`]
+    /// frees them if they are all at their defaults.
     pub(crate) fn extras_mut(&mut self) -> &mut ConversationExtras {
         self.extras.get_or_insert_default()
     }

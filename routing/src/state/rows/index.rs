@@ -128,14 +128,14 @@ pub(crate) struct Index {
     /// The conversations that are waiting for one specific agent, by agent.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
     pub deferred: DeferredByQueue,
-    /// The conversations that may not be offered to some agent because that agent transferred them away.
+    /// The transferred conversations that must not yet be offered back to an agent who transferred them.
     pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
     pub queue_names: BTreeMap<String, QueueId>,
     /// For each channel, the number of agents whose capacity settings list it.
     pub served: BTreeMap<Channel, u32>,
-    /// The number of agents who also accept channels that their capacity settings do not list.
+    /// The number of agents who accept any channel, including those not listed in their capacity settings.
     pub serving_other_channels: u32,
     pub channels: Interned<Channel>,
     pub needs: Interned<RoutingRequirements>,
@@ -320,8 +320,8 @@ impl Index {
     }
 }
 
-/// Updates a name index. The old name is removed only if it still maps to `id`, because one command can move a name to
-/// another row.
+/// Updates a name-to-ID index when the name of `id` changes. The old name is removed only if it still maps to `id`,
+/// because the same command may have given that name to another agent or queue.
 fn rename<Id: PartialEq>(names: &mut BTreeMap<String, Id>, id: Id, before: Option<&str>, after: Option<&str>) {
     if before == after {
         return;

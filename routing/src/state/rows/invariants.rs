@@ -1,4 +1,5 @@
-//! The checks of [`crate::invariants`] that inspect rows.
+//! The invariant checks that inspect a tenant's stored conversations, agents, queues and indexes. See
+//! [`crate::invariants`] for the list of invariants.
 
 use std::collections::BTreeMap;
 
@@ -365,8 +366,8 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     )
 }
 
-/// Checks that a conversation's skill requirements never exceed the original ones, and differ from them only if its
-/// queue has relaxed them.
+/// Checks that a conversation's current skill requirements are no stricter than those originally requested. They may
+/// differ only if the queue has lowered them because of a long wait.
 fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let as_asked = row.needs.required == row.needs.asked_required && row.needs.preferred == row.needs.asked_preferred;

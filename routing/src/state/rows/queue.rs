@@ -12,8 +12,8 @@ pub(crate) struct Queue {
     /// The version of the settings, which increases with each change. It is normally the Raft log index of the last
     /// change.
     pub version: u64,
-    /// A bitmask of the tiers of backup agents that are currently eligible for all of the queue's conversations because
-    /// of its load.
+    /// A bitmask of the backup agent tiers that the queue has enabled because of its load. These tiers may take any of
+    /// its conversations.
     pub shared_rings: u8,
     /// Whether the queue is open, as of its calendar's last opening or closing.
     pub open: bool,

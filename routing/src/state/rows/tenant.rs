@@ -53,17 +53,18 @@ pub(crate) struct TenantRows {
     pub policies: Arc<Vec<PolicyVersion>>,
     /// The KPIs and the data needed to compute them.
     pub report: Report,
-    /// The number of arrival sequence numbers issued so far. These numbers order conversations with equal wait times.
+    /// The number of arrival sequence numbers issued to conversations so far. These numbers break ties between
+    /// conversations that have waited equally long.
     pub arrivals: u64,
-    /// The time of the next cleanup of inactive clients' cached command results (idempotency windows), if one is
-    /// scheduled.
+    /// The time of the next cleanup of expired idempotency records, if one is scheduled. These records hold the results
+    /// of clients' recent commands.
     pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
     pub keys: Arc<Keys>,
-    /// The current positions of round-robin and weighted scheduling. They are replicated so that a new leader can
-    /// continue from them.
+    /// The state that determines whose turn is next in round-robin assignment and weighted queue selection. It is
+    /// replicated so that the rotation continues after a leader change.
     pub turns: Arc<RotationState>,
     pub feed: Arc<FeedCount>,
     pub audit: Arc<AuditChain>,
@@ -91,7 +92,8 @@ pub(crate) struct OfferTurn {
 }
 
 impl TenantRows {
-    /// Updates the round-robin and weighted scheduling positions after an offer.
+    /// Advances round-robin assignment and weighted queue selection after an offer, so that the next agent or queue
+    /// gets its turn.
     pub(crate) fn record_turn(&mut self, turn: OfferTurn) {
         let turns = Arc::make_mut(&mut self.turns);
         if let Some(agent) = turn.agent {
@@ -107,8 +109,8 @@ impl TenantRows {
         }
     }
 
-    /// Records when tiers of backup agents became eligible for a whole queue, and forgets the tiers that no longer are.
-    /// `before` and `after` are bitmasks of the eligible tiers.
+    /// Stores the activation time of each backup agent tier that a queue has just enabled, and removes it for each tier
+    /// just disabled. `before` and `after` are bitmasks of the enabled tiers.
     pub(crate) fn record_shared_rings(&mut self, queue: QueueId, before: u8, after: u8, at_ms: Millis) {
         for ring in (0..8).filter(|ring| (before ^ after) >> ring & 1 == 1) {
             let since_ms = &mut Arc::make_mut(&mut self.turns).shared_since_ms;
@@ -119,7 +121,7 @@ impl TenantRows {
         }
     }
 
-    /// Removes a deleted queue's scheduling positions and the time of its next outbound message.
+    /// Removes a deleted queue's rotation state, such as its round-robin position, and its outbound rate limit state.
     pub(crate) fn remove_queue_state(&mut self, queue: QueueId) {
         let turns = Arc::make_mut(&mut self.turns);
         turns.last.remove(&queue);

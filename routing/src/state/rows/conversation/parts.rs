@@ -55,7 +55,8 @@ impl RoutingRequirements {
 /// receive it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offers {
-    /// If the conversation is offered to several agents at once, all of them except the first, sorted by ID.
+    /// The additional recipients of an offer that went to several agents at once, sorted by ID. The first recipient is
+    /// stored in the conversation's `Stage::Offered`.
     pub also_offered: ThinVec<AgentId>,
     pub terms: OfferTerms,
     pub only: Option<AgentId>,

@@ -129,8 +129,8 @@ pub enum Rejection {
         /// The end of the reopening window, in Unix milliseconds.
         until_ms: u64,
     },
-    /// The command's idempotency key is too old to check against the cached results. The command may or may not have
-    /// been applied earlier.
+    /// The server cannot tell whether the command was already applied, because its idempotency key is older than the
+    /// cached results.
     #[error("command number {number} is too old to retry: its result is no longer stored")]
     TooOld {
         /// The sequence number in the command's idempotency key.

@@ -1,4 +1,5 @@
-//! A slab allocator. Its dense integer handles index bit sets and vectors, and their order never affects a decision.
+//! A slab allocator. Its handles are small integers that can index bit sets and vectors. Routing decisions never depend
+//! on the order of the handles.
 
 use std::ops::{Index, IndexMut};
 

@@ -11,8 +11,8 @@
 use crate::ids::Millis;
 use crate::view::{HandleTimes, SPEED_LEVELS};
 
-/// The offset added to a signed time difference so that it can be stored as an unsigned sort key. With noisy
-/// measurements, an extra conversation can appear to reduce the total handle time.
+/// The offset that lets a signed change in handle time be stored as an unsigned sort key. The change can be negative
+/// because measurements are noisy.
 const ZERO: u64 = 1 << 62;
 
 /// An agent's sort key for the least-slowdown assignment method, where smaller is better.

@@ -1,5 +1,5 @@
-//! Maintains the agent side of the index: profiles of interchangeable agents, and each profile's pool of free agents
-//! per channel.
+//! Indexes agents for matching. Interchangeable agents are grouped into profiles, and each profile tracks which of its
+//! agents are free on each channel.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use crate::known_bugs;
 use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
-/// The number of unused agent profiles that are always allowed to stay cached. They are cleaned up once their count
-/// exceeds this number plus half of all profiles.
+/// The cleanup threshold for empty agent profiles (groups of interchangeable agents). Cleanup runs when the number of
+/// empty profiles exceeds this value plus half the total number of profiles.
 const RETAINED_EMPTY_PROFILES: usize = 64;
 
 impl Index {
@@ -167,8 +167,8 @@ impl Index {
         }
     }
 
-    /// Returns whether the agent stays in the same profile (group of interchangeable agents) under the new `settings`,
-    /// and stores the settings if so. Unchanged settings are detected by pointer equality.
+    /// Stores `settings` and returns `true` if they keep the agent in the same profile (group of interchangeable
+    /// agents). Otherwise, returns `false` and changes nothing.
     fn same_profile(&mut self, handle: u32, settings: &Arc<AgentSettings>) -> bool {
         let agent = &mut self.agents[handle];
         if Arc::ptr_eq(&agent.settings, settings) {
@@ -390,8 +390,8 @@ impl Index {
         handle
     }
 
-    /// Rebuilds the sorted lists of free agents for the agent profile `handle`. Keeps only the sort orders that are
-    /// needed by the queues those agents serve.
+    /// Rebuilds the sorted lists of free agents for one profile (group of interchangeable agents). Sort orders that
+    /// none of the profile's queues use are dropped.
     pub(super) fn reorder_pools(&mut self, handle: u32) {
         let profile = &self.profiles[handle];
         let needs = |choice| {

@@ -35,8 +35,8 @@ fn turn(at_ms: Millis, timer: Timer) -> FiringOrder {
 }
 
 impl Timers {
-    /// Sets or reschedules a timer. If a command to fire it at its previous due time is still pending, that command's
-    /// outcome is ignored.
+    /// Sets or reschedules a timer. If an earlier attempt to fire the timer is still in progress, its outcome will be
+    /// ignored.
     pub(super) fn set(&mut self, due: Due) {
         self.clear(due.timer);
         self.entries.insert(
@@ -56,7 +56,8 @@ impl Timers {
         }
     }
 
-    /// Returns the earliest expired timer that is not already being fired, and records that decision `id` will fire it.
+    /// Returns the earliest expired timer that is not already being fired, and marks it as being fired. `id` identifies
+    /// the command that will fire it.
     pub(super) fn propose_due(&mut self, now_ms: Millis, id: DecisionId) -> Option<Timer> {
         self.ready.first().filter(|(next_ms, ..)| *next_ms <= now_ms)?;
         let (.., timer) = self.ready.pop_first()?;
@@ -70,15 +71,16 @@ impl Timers {
         self.ready.first().map(|(next_ms, ..)| *next_ms)
     }
 
-    /// Removes a timer that no longer exists in the replicated state, unless it was rescheduled after decision `id`.
+    /// Removes a timer after the attempt `id` to fire it found that it no longer exists. Does nothing if the timer has
+    /// been rescheduled since that attempt.
     pub(super) fn invalidate(&mut self, timer: Timer, id: DecisionId) {
         if self.entries.get(&timer).is_some_and(|entry| entry.proposed == Some(id)) {
             self.clear(timer);
         }
     }
 
-    /// Schedules another attempt to fire the timer at `at_ms`. Does nothing if the timer was rescheduled after the
-    /// previous attempt, decision `id`.
+    /// Schedules a retry at `at_ms` after the attempt `id` failed to fire the timer. Does nothing if the timer has been
+    /// rescheduled since that attempt.
     pub(super) fn again(&mut self, timer: Timer, id: DecisionId, at_ms: Millis) {
         if let Some(entry) = self.entries.get_mut(&timer).filter(|entry| entry.proposed == Some(id)) {
             entry.proposed = None;
@@ -87,7 +89,7 @@ impl Timers {
         }
     }
 
-    /// Schedules a retry with backoff after the timer's proposal failed unexpectedly.
+    /// Schedules a delayed retry after a command to fire the timer failed unexpectedly.
     pub(super) fn back_off(&mut self, timer: Timer, id: DecisionId, now_ms: Millis) {
         self.again(timer, id, now_ms.saturating_add(REJECTION_BACKOFF_MS));
     }

@@ -43,19 +43,19 @@ const STAGE_BITS: u32 = 20;
 const RATIO_BITS: u32 = 32;
 /// The 0.9 quantile of the standard normal distribution, 1.2815515655, in units of 2⁻³².
 const Z90: u128 = 5_504_222_062;
-/// The number of queue positions that a wait estimate sums one by one. Later positions are approximated in growing
-/// blocks by the midpoint rule, with an error below 10⁻⁴.
+/// The number of queue positions whose wait times are summed individually in a wait estimate. To save time, later
+/// positions are approximated in blocks of increasing size, with an error below 10⁻⁴.
 const BLOCK_FROM: u64 = 64;
-/// The maximum number of distinct requirement sets per queue that a wait estimate compares. With more, it assumes that
-/// all conversations compete for the same agents.
+/// Limits the cost of finding which waiting conversations compete for the same agents. If a queue has more distinct
+/// sets of requirements than this, wait estimates assume that all of its conversations compete.
 const SPECS_MAX: usize = 64;
 /// The number of fractional bits in a rate per millisecond.
 const RATE_BITS: u32 = 64;
 /// The maximum ratio of variance to squared mean for the time to advance one queue position. Higher ratios are capped,
 /// because they would make the quantile approximation inaccurate.
 const SPREAD_MAX: u128 = 3;
-/// The maximum number of future offers to rate-limited agents that a wait estimate predicts individually. Waits further
-/// back in the queue are extrapolated.
+/// The maximum number of upcoming offers to rate-limited agents that are simulated for a wait estimate. The waits of
+/// conversations further back in the queue are extrapolated.
 const OPENINGS_MAX: usize = 64;
 /// The cap on the mean time to advance one queue position, in fixed-point milliseconds.
 const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
@@ -105,8 +105,8 @@ pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     Some(quantiles(mean, variance))
 }
 
-/// Returns the mean and variance of the time to advance one queue position. The result approximates `block` consecutive
-/// positions by their midpoint, starting at the position with `from` conversations ahead.
+/// Returns the mean and variance of the time that a conversation takes to move up one position in its queue. One result
+/// stands for the `block` positions starting at `from`, and is computed at their midpoint.
 fn stage(facts: &EstimateInput, from: u64, block: u64) -> (u128, u128) {
     let per_ms = |times: u128, ms: u128| (times << RATE_BITS).checked_div(ms).unwrap_or(0);
     let served = per_ms(facts.slots_milli.into(), 1_000 * u128::from(facts.handle_ms));
@@ -287,8 +287,8 @@ impl Index {
         }
     }
 
-    /// Returns the queue's agent profiles that belong to one of the tiers in `rings`, each with the index of its
-    /// highest-capacity channel.
+    /// Finds the agents who could serve a new conversation in the queue, considering only the agent tiers in `rings`.
+    /// Returns each group of interchangeable agents as `(profile handle, index of its highest-capacity channel)`.
     fn serving_newcomers(&self, handle: u32, rings: Rings) -> Vec<(u32, usize)> {
         let queue = &self.queues[handle as usize];
         let roomiest = |&handle: &u32| {

@@ -1,5 +1,4 @@
-//! Maintains the conversation side of the index: waiting conversations, grouped into classes with identical
-//! requirements.
+//! Indexes waiting conversations for matching. Conversations with identical requirements are grouped into classes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,8 +14,9 @@ use crate::limits::RETAINED_ESTIMATES_MAX;
 use crate::settings::{Order, Requirement, Selector};
 use crate::view::Demand;
 
-/// The number of empty conversation classes that are always allowed to stay cached, since they often fill again. They
-/// are cleaned up once their count exceeds this number plus half of all classes.
+/// The cleanup threshold for empty classes (groups of conversations with identical requirements), which stay cached
+/// because they often fill again. Cleanup runs when the number of empty classes exceeds this value plus half the total
+/// number of classes.
 const RETAINED_EMPTY_CLASSES: usize = 256;
 
 /// A waiting conversation. The struct is compact because there can be a million of them.
@@ -40,7 +40,8 @@ pub(super) struct Waiting {
     pub(super) skipped_agent: u32,
     /// Whether an offer of the conversation has been proposed and is still pending.
     pub(super) proposed: bool,
-    /// Whether offers are delayed because one failed and the conversation has not been updated since.
+    /// Whether offers of this conversation are delayed because the last attempt failed. An update to the conversation
+    /// ends the delay early.
     pub(super) in_backoff: bool,
     /// The wait estimate made when the conversation entered the queue, kept for comparison with its actual wait.
     pub(super) remembered: RecordedEstimate,
@@ -132,7 +133,7 @@ impl Waiting {
         self.has_place() && !self.awaits_opening
     }
 
-    /// Returns whether the conversation counts toward the queue positions of others.
+    /// Returns whether this conversation is counted when computing the queue positions of the conversations behind it.
     fn has_place(&self) -> bool {
         !self.held && !self.proposed && !self.in_backoff
     }
@@ -157,14 +158,15 @@ pub(super) struct SpecKey {
 pub(super) struct Spec {
     pub(super) key: SpecKey,
     pub(super) classes: Vec<u32>,
-    /// The compatibility of these requirements with every agent profile in the queue, sorted by profile handle.
+    /// Whether each of the queue's agent profiles (groups of interchangeable agents) meets these requirements, sorted
+    /// by profile handle.
     pub(super) relations: Vec<Relation>,
     /// The handles of the pools (groups of interchangeable agents) that meet these requirements.
     pub(super) row: BitSet,
 }
 
-/// Identifies a class: conversations with identical requirements that can be offered to the same agents. Most
-/// conversations have no preferred or excluded agents.
+/// The key that groups waiting conversations into a class. Conversations in a class have identical requirements and can
+/// be offered to the same agents.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ClassKey {
     pub(super) spec: u32,
@@ -179,7 +181,7 @@ pub(super) struct ClassKey {
 #[derive(Debug)]
 pub(super) struct Class {
     pub(super) key: ClassKey,
-    /// The number of conversations in the class, including those that cannot be offered now.
+    /// The number of waiting conversations in this group, including those that cannot be offered to an agent now.
     pub(super) members: u32,
     /// The conversations that can be offered now, as `(sort key, handle)`.
     pub(super) order: BTreeSet<(OrderKey, u32)>,
@@ -479,7 +481,8 @@ impl Index {
         spec
     }
 
-    /// Removes all empty conversation classes, and the requirement sets that no class uses any longer.
+    /// Frees cached classes (groups of conversations with identical requirements) that are empty, along with any
+    /// requirement sets that become unused.
     pub(super) fn sweep_classes(&mut self) {
         for handle in std::mem::take(&mut self.empty_classes) {
             let Some(class) = self.classes.remove(handle) else {

@@ -69,8 +69,8 @@ impl Metrics {
         Ratio::new(v.answered_within, u128::from(v.answered) + u128::from(late))
     }
 
-    /// Returns the service level with early abandonments counted as successes: answered or abandoned within the SLA
-    /// threshold / (answered + abandoned).
+    /// Returns the service level with early abandonments counted as successes. The formula is (answered or abandoned
+    /// within the SLA threshold) / (answered + abandoned).
     pub fn service_level_abandon_positive(&self) -> Ratio {
         let v = &self.visits;
         Ratio::new(
@@ -168,8 +168,8 @@ impl Metrics {
         Ratio::new(self.work.resolved_without_agent, self.work.closed)
     }
 
-    /// Returns the number of offers whose outcome depended on the agent. It excludes offers that were withdrawn or
-    /// taken by another agent.
+    /// Returns the number of offers that agents accepted, declined or let expire. Offers that were withdrawn or taken
+    /// by another agent are excluded.
     fn offers_ended(&self) -> u128 {
         let w = &self.work;
         u128::from(w.offers_accepted) + u128::from(w.offers_declined) + u128::from(w.offers_expired)
@@ -201,14 +201,14 @@ impl Metrics {
         Ratio::new(self.work.levels_met, self.work.levels_asked)
     }
 
-    /// Returns the share of answered conversations that waited no longer than their median (P50) estimate, among those
-    /// that had one. Accurate estimates give 50%.
+    /// Measures the accuracy of median (P50) wait estimates. Returns the share of answered conversations that waited no
+    /// longer than estimated, ideally 50%. Conversations without an estimate are excluded.
     pub fn coverage_p50(&self) -> Ratio {
         Ratio::new(self.visits.within_p50, self.visits.estimated)
     }
 
-    /// Returns the share of answered conversations that waited no longer than their 90th percentile (P90) estimate,
-    /// among those that had one. Accurate estimates give 90%.
+    /// Measures the accuracy of 90th percentile (P90) wait estimates. Returns the share of answered conversations that
+    /// waited no longer than estimated, ideally 90%. Conversations without an estimate are excluded.
     pub fn coverage_p90(&self) -> Ratio {
         Ratio::new(self.visits.within_p90, self.visits.estimated)
     }

@@ -93,15 +93,16 @@ sums! {
         offers_taken,
         /// The number of offers and assignments that were chosen by batch matching.
         batched,
-        /// The total extra match score gained by matching conversations to agents in batches instead of one at a time.
+        /// The total improvement in match score from pairing conversations with agents in batches instead of one at a
+        /// time.
         batch_gain,
         /// The number of times that a conversation was assigned to an agent, whether by offer, self-assignment, manual
         /// assignment or transfer.
         assignments,
         /// The sum of the required and preferred skill levels of the assigned conversations.
         levels_asked,
-        /// The sum of the assigned agents' levels in the skills that their conversations requested. Each level is
-        /// capped at the requested one.
+        /// The total of the requested skill levels that the assigned agents met. For each skill, it adds the lower of
+        /// the agent's level and the requested level.
         levels_met,
         /// The number of assignments that were completed, either by a transfer or by closing the conversation and
         /// finishing any wrap-up.
@@ -174,8 +175,8 @@ sums! {
         /// The capacity units in use, multiplied by the milliseconds for which they were used. Includes capacity
         /// reserved by outstanding offers.
         used_unit_ms,
-        /// The capacity units that agents provided, multiplied by the milliseconds for which they provided them. An
-        /// available agent provides their full capacity, and any other agent only the capacity in use.
+        /// The capacity units that agents provided, multiplied by the time in milliseconds. Available agents count with
+        /// their full capacity. For other agents, only the capacity in use counts.
         offered_unit_ms,
     }
 }

@@ -36,8 +36,8 @@ pub struct ChannelCapacity {
     pub interruptible: bool,
 }
 
-/// The default limits for channels that an agent's settings do not list, used if [`Capacity::other_channels`] is set.
-/// Such a channel is limited only by the agent's total capacity.
+/// The limits for channels that an agent's settings do not list. They apply if [`Capacity::other_channels`] is set, and
+/// impose no limit beyond the agent's total capacity.
 pub(crate) const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
 
 impl ChannelCapacity {
@@ -116,9 +116,8 @@ impl Capacity {
         })
     }
 
-    /// Returns the agent's number of simultaneous conversations at the end of the warm-up period after sign-in. It is
-    /// the sum of each channel's individual maximum. If `other_channels` is set, the sum is capped at the agent's
-    /// capacity units.
+    /// Returns the number of simultaneous conversations that the agent ramps up to during warm-up after sign-in. It is
+    /// the sum of the per-channel maximums, capped at the agent's capacity units if `other_channels` is set.
     pub fn slots(&self) -> u32 {
         let of = |limits: &ChannelCapacity| {
             let pool = if limits.interruptible {
@@ -210,11 +209,11 @@ pub struct AgentSettings {
     /// The rate limit for automatic offers, or `None` for no limit. Self-assignments and conversations that are
     /// directed to this agent do not count.
     pub rate: Option<AssignmentRate>,
-    /// The length of the warm-up period after sign-in, in milliseconds. During it, the agent's limit for offers rises
-    /// from one conversation to their full capacity. 0 disables warm-up.
+    /// The length of the warm-up period after sign-in, in milliseconds. During warm-up, the number of conversations
+    /// that the agent can be offered rises gradually from one to their full capacity. 0 disables warm-up.
     pub warm_up_ms: u64,
-    /// Custom attributes that routing conditions (selectors) can test. Agents with equal attributes are indexed
-    /// together, so routing is faster with shared values, such as a site, than with unique ones.
+    /// Custom agent attributes that routing conditions (selectors) can test. Prefer values that many agents share, such
+    /// as a site. Routing is faster with them, because agents with equal attributes are indexed together.
     pub attributes: BTreeMap<String, Value>,
 }
 

@@ -36,8 +36,8 @@ pub enum CrossQueue {
     /// Serves the queue whose first conversation has the earliest SLA deadline. The deadline is the time when the
     /// conversation began to wait plus the queue's `sla_threshold_ms`.
     EarliestDeadline,
-    /// Serves the queue that most exceeds its target share (`ratio`) of all waiting conversations (Gurvich and Whitt,
-    /// 2009).
+    /// Serves the queue whose share of all waiting conversations is furthest above its target, which is set by `ratio`
+    /// (Gurvich and Whitt, 2009).
     FixedQueueRatio,
     /// Serves the queue where one more assignment reduces the cost of waiting fastest. Each queue's score is its
     /// marginal waiting cost times its observed service rate (the generalized cμ rule; Mandelbaum and Stolyar, 2004).
@@ -61,8 +61,8 @@ pub struct RoutingSettings {
     /// The first contact resolution (FCR) window, in milliseconds. A customer who returns within it counts as a repeat
     /// contact. A value of 0 selects the default of seven days.
     pub fcr_window_ms: u64,
-    /// The maximum number of open conversations per customer and channel. At the limit, a customer who tries to start
-    /// another conversation continues their newest one instead. A value of 0 selects the default limit of one.
+    /// The maximum number of open conversations that a customer can have on each channel. At the limit, an attempt to
+    /// start another one continues the customer's newest conversation instead. 0 selects the default of one.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub open_per_channel: u16,
     /// The release of the time zone database that `day_starts_ms` was computed with, such as `2026f`. Empty if unknown.

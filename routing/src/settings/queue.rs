@@ -24,8 +24,8 @@ pub enum Order {
     /// Serves the conversation with the most credit. Waiting conversations earn credit at a rate that depends on their
     /// priority (Kleinrock, 1964; Stanford, Taylor and Ziedins, 2014).
     ///
-    /// A conversation that waits for a time W is never overtaken by one that arrives more than W × (1 − its rate / the
-    /// highest rate) after it.
+    /// This limits how long newer conversations can jump ahead. If a conversation's total wait is W, only those that
+    /// arrive within W × (1 − its rate / the highest rate) after it can overtake it.
     AccumulatingPriority {
         /// The credit earned per millisecond of waiting, for priorities 0 to 9. At least one rate must be above 0, and
         /// rates must not decrease as the priority rises.
@@ -111,8 +111,8 @@ pub enum WrapUp {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenFull {
-    /// The conversation tries the next queue that its routing rule lists, or is rejected with `queue_full` if there is
-    /// none. Email and other asynchronous messages are never rejected. They wait in the first listed queue instead.
+    /// The conversation is routed to the next queue in its routing rule, or is rejected with `queue_full` if there is
+    /// none. Email and other asynchronous messages are never rejected. They wait in the rule's first queue instead.
     #[default]
     Reject,
     /// The customer receives an offline message. The conversation is queued once there is space, or is closed if
@@ -210,7 +210,7 @@ pub enum SkillChange {
     Drop,
 }
 
-/// An overflow ring: a group of backup agents who become eligible for a queue's conversations under a condition.
+/// A group of backup agents (an overflow ring) who can take a queue's conversations once a condition is met.
 ///
 /// Ring n, counted from 1, consists of the queue's members with `tier` n. Members in tier 0, or in a tier that has no
 /// ring, are always eligible.
@@ -270,7 +270,8 @@ pub enum ShareRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnWhenFull {
-    /// The conversation is requeued at its original position and reserved for the assignee for this many milliseconds.
+    /// The conversation returns to its original queue position. For this many milliseconds, only its previous agent can
+    /// take it.
     WaitForAssigneeMs(u64),
     /// The conversation is requeued at its original position for any eligible agent.
     AnyAgent,
@@ -283,8 +284,8 @@ pub enum ReturnWhenFull {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenClosed {
-    /// The conversation tries the next queue that its routing rule lists, or is rejected with `queue_closed` if there
-    /// is none. Email and other asynchronous messages are never rejected. They wait for the first listed queue to open
+    /// The conversation is routed to the next queue in its routing rule, or is rejected with `queue_closed` if there is
+    /// none. Email and other asynchronous messages are never rejected. They wait for the rule's first queue to open
     /// instead.
     #[default]
     Reject,
@@ -407,21 +408,22 @@ pub struct QueueSettings {
     /// The wrap-up (after-contact work) period that an agent gets after a conversation is closed.
     pub wrap_up: WrapUp,
     /// How long a disconnected customer keeps their queue position before the conversation is abandoned, in
-    /// milliseconds. A conversation with an unanswered message stays queued regardless.
+    /// milliseconds. If the customer left a message that is still unanswered, the conversation stays queued even after
+    /// this time.
     #[schema(value_type = Duration)]
     pub abandon_hold_ms: u64,
     /// The threshold for short abandons, in milliseconds. Reports count a conversation as a short abandon if its
     /// customer left after waiting less than this.
     #[schema(value_type = Duration)]
     pub short_abandon_ms: u64,
-    /// How long a closed conversation can be reopened, in milliseconds.
+    /// How long after closing a conversation can still be reopened, in milliseconds.
     #[schema(value_type = Duration)]
     pub reopen_window_ms: u64,
     /// The target wait time (SLA threshold) in milliseconds, used for the service level and for deadline-based
     /// ordering.
     #[schema(value_type = Duration)]
     pub sla_threshold_ms: u64,
-    /// How many agents receive an offer for the same conversation at once. The first agent to accept is assigned.
+    /// How many agents are offered the same conversation at once. The first agent to accept gets the conversation.
     #[schema(minimum = 1, maximum = 8)]
     pub parallel_offers: u8,
     /// The steps that relax a conversation's skill requirements as it waits, in order of time.

@@ -217,8 +217,10 @@ impl State {
         }
     }
 
-    /// Enables a version of the replicated log's command format. The enabled version never decreases. Behavior that
-    /// differs between releases must depend on it, so that all replicas switch at the same log index.
+    /// Enables a version of the replicated log's command format. Does nothing if a later version is already enabled.
+    ///
+    /// When a release changes how commands are applied, the new behavior must be conditional on this version. This
+    /// makes all replicas switch to it at the same log index.
     pub fn enter(&mut self, version: u16) {
         self.version = self.version.max(version);
     }
@@ -740,9 +742,9 @@ impl Tenant {
         }
     }
 
-    /// Makes room for a new client instance's idempotency records by evicting those of the principal's least recently
-    /// used instance. Does nothing if the principal is below its instance limit. The limit is per principal, so one
-    /// client cannot evict the records of others.
+    /// Discards the idempotency records of a caller's least recently used client instance, to make room for a new
+    /// instance. Does nothing if the caller (`principal`) is below the instance limit. Each caller has its own limit,
+    /// so one caller cannot evict another's records.
     fn evict_windows_of(&mut self, principal: &Principal) {
         let theirs = self.stored.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();

@@ -512,8 +512,10 @@ impl QueueSettings {
         }
     }
 
-    /// Returns the agent tiers that can serve any conversation in the queue, however briefly it has waited. These are
-    /// the tiers that have no entry in `rings`, plus the backup tiers in the bit mask `shared_rings`.
+    /// Returns the tiers (groups of agents) that can serve this queue's conversations without a minimum wait.
+    ///
+    /// A tier is included if the `rings` setting places no condition on it. A backup tier is also included if its bit
+    /// is set in `shared_rings`, which marks the tiers that are helping because the queue is overloaded.
     pub fn rings_always(&self, shared_rings: u8) -> Rings {
         let ringed = (1..)
             .take(self.rings.len().min(RINGS_MAX))

@@ -56,8 +56,8 @@ pub struct Outcome {
     pub ended_at_ms: Millis,
     /// Whether the conversation was closed, rejected or left open.
     pub end: End,
-    /// Whether the simulated customer waited longer than the real customer did before being served. If so, the real
-    /// customer might have left, and this outcome is uncertain. See [`super::Patience::AtLeast`].
+    /// Whether the simulated customer waited longer than the real customer on whom they are modeled. If so, this
+    /// outcome is uncertain, because the real customer might have given up. See [`super::Patience::AtLeast`].
     pub beyond_known_patience: bool,
 }
 

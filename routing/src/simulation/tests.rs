@@ -15,7 +15,8 @@ const KEN: AgentId = AgentId(2);
 struct Book {
     outcomes: BTreeMap<u128, Outcome>,
     stood_ms: u64,
-    /// The number of waiting and offered conversations, integrated over time.
+    /// The sum over time of the queue's length multiplied by how long it stayed at that length, in milliseconds. This
+    /// should equal the total wait time of all conversations.
     queued_ms: u64,
 }
 

@@ -40,14 +40,14 @@ pub(super) struct Visit {
     pub offered_at_once: bool,
     pub waited_ms: u64,
     pub agent: Option<(AgentId, Epoch)>,
-    /// The time from which to measure further service time to add to `served_ms`. It is `None` while no agent is
+    /// The start of the agent's handling time that has not yet been added to `served_ms`, or `None` if no agent is
     /// assigned.
     pub serving_since_ms: Option<Millis>,
     pub served_ms: u64,
     /// The index of the next scripted step.
     pub step: usize,
-    /// How much of the next scripted step's delay has already elapsed, in milliseconds. After a reassignment, only the
-    /// remainder is waited out.
+    /// The elapsed part of the delay before the next scripted step, in milliseconds. This lets the delay continue where
+    /// it left off after the conversation is reassigned.
     pub step_over_ms: u64,
     /// A generation counter for detecting stale scheduled steps. It increases whenever the delay before a scripted step
     /// starts, ends or is interrupted.
@@ -111,8 +111,8 @@ impl Visit {
         self.arrival.service.ms(agent).saturating_sub(self.served_ms)
     }
 
-    /// Adds the duration of the current assignment to the service time, and cancels the scheduled scripted step. Does
-    /// nothing if no agent is assigned.
+    /// Records that the simulated conversation's agent was unassigned. Adds the time that they spent to its total
+    /// handling time, and cancels its pending scripted step. Does nothing if no agent is assigned.
     pub(super) fn unassigned(&mut self, at_ms: Millis) {
         if let Some(since_ms) = self.serving_since_ms.take() {
             let lasted_ms = at_ms.saturating_sub(since_ms);

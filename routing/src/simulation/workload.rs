@@ -111,8 +111,8 @@ pub enum StepAction {
     Snoozes {
         /// The duration of the snooze, in milliseconds.
         for_ms: u64,
-        /// Whether the conversation keeps its accumulated wait time after the snooze, and therefore its position in the
-        /// queue.
+        /// Whether the conversation keeps its accumulated wait time after the snooze. If so, it also keeps its position
+        /// in the queue.
         keep_age: bool,
     },
     /// The assignee invites another agent, who accepts immediately.
@@ -170,8 +170,8 @@ pub enum Patience {
     /// The customer disconnects after this many milliseconds. The conversation is abandoned once the queue's
     /// `abandon_hold_ms` has passed.
     Disconnects(u64),
-    /// The customer is willing to wait at least this many milliseconds. This models a real customer who was served
-    /// after that wait, so their actual limit is unknown.
+    /// The customer is willing to wait at least this many milliseconds. Use this to model a real customer who was
+    /// served after waiting this long. It is unknown how much longer they would have waited.
     ///
     /// The simulated customer never abandons. [`super::Outcome::beyond_known_patience`] marks the results that depend
     /// on this assumption.

@@ -37,8 +37,8 @@ pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T)
 
 /// The initial size of the encoding buffer, which fits most transcript entries.
 const ENTRY_TYPICAL_BYTES: usize = 512;
-/// The maximum capacity that the reusable encoding buffer keeps between uses, in bytes. This releases memory after a
-/// large value, such as a policy or a report.
+/// The maximum capacity that the reusable encoding buffer keeps between uses, in bytes. The limit prevents one large
+/// value, such as a routing policy, from holding on to memory indefinitely.
 const BUFFER_RETAINED_BYTES: usize = 64 << 10;
 
 #[cfg(test)]

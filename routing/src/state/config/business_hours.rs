@@ -102,7 +102,8 @@ impl Conversation {
     }
 }
 
-/// Marks a waiting or offered conversation in a closed queue to be served even if its customer disconnects.
+/// Keeps a conversation eligible for offers even if its customer disconnects. This applies only to a waiting or offered
+/// conversation whose queue is outside business hours.
 pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if let (true, Some(queue)) = (row.in_queue(), row.queue)

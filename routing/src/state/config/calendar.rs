@@ -53,8 +53,8 @@ pub(crate) fn open_at(given: &Calendar, at_ms: Millis) -> bool {
     at_ms >= given.covered_until_ms || not_ended(given, at_ms).is_some_and(|hours| hours.from_ms <= at_ms)
 }
 
-/// Returns the first time after `at_ms` at which the calendar opens or closes. Times from `covered_until_ms` onward
-/// count as open.
+/// Returns the first time after `at_ms` at which the calendar opens or closes, if any. Business hours are computed only
+/// up to `covered_until_ms`, and the calendar is treated as always open from then on.
 pub(crate) fn next_edge(given: &Calendar, at_ms: Millis) -> Option<Millis> {
     let covered_ms = given.covered_until_ms;
     if at_ms >= covered_ms {
@@ -86,8 +86,8 @@ pub(crate) fn closed_since_ms(d: &Draft<'_>, calendar: Option<CalendarId>) -> Op
 
 /// Creates or replaces a business hours calendar.
 ///
-/// A non-empty `zones_release` means that the opening times were only recomputed, using that release of the time zone
-/// database. In that case the calendar must exist and its settings must be unchanged.
+/// If `zones_release` is not empty, the command only refreshes the opening times using that release of the time zone
+/// database. The calendar must then already exist with the same settings.
 pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result<Receipt, Rejection> {
     if !given.zones_release.is_empty() && d.calendar(id)?.given.settings != given.settings {
         return Err(changed_concurrently("calendar"));

@@ -69,8 +69,8 @@ pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId,
     }
 }
 
-/// Decides how a reopened conversation is admitted to `queue`. If the queue is closed or full, the conversation can be
-/// accepted as an offline message, unless the queue closes such conversations immediately.
+/// Decides how a reopened conversation is admitted to `queue`. A closed or full queue can accept it as an offline
+/// message to be answered later, but only if `close_when_offline` is not set.
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => {

@@ -310,8 +310,9 @@ fn in_wrap_up(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -
     }
 }
 
-/// Extends a timed wrap-up by `by_ms`, up to a total of the queue's `extension_max_ms`. A manual wrap-up cannot be
-/// extended, because it starts with its maximum duration.
+/// Gives an agent `by_ms` more milliseconds for wrap-up (after-contact work). All extensions together cannot exceed the
+/// queue's `extension_max_ms`. Wrap-up in manual mode cannot be extended, because it already has the longest allowed
+/// deadline.
 pub(crate) fn extend_wrap_up(
     d: &mut Draft<'_>,
     id: ConversationId,

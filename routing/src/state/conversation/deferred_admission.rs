@@ -16,7 +16,8 @@ use crate::state::rows::index::WaitingKey;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
-/// How long to wait before trying again to move conversations into a queue that is over its `wait_max_ms` limit.
+/// The delay in milliseconds before retrying to move conversations into a queue that refused them because its wait time
+/// exceeds `wait_max_ms`.
 const RETRY_MS: u64 = 1_000;
 
 /// The maximum number of deferred conversations that one command moves into a queue. If more remain, the admission
@@ -24,9 +25,10 @@ const RETRY_MS: u64 = 1_000;
 const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
-    /// Returns the queue that the conversation is waiting to enter, and its sort key for admission.
+    /// If the conversation is waiting to enter a closed or full queue, returns that queue and a key that orders such
+    /// conversations oldest first.
     ///
-    /// Returns `None` while the conversation is offered, so that a move never interrupts an offer.
+    /// Returns `None` while the conversation is offered to an agent, so that moving it never interrupts the offer.
     pub(crate) fn deferred(&self) -> Option<(QueueId, WaitingKey)> {
         let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
@@ -45,8 +47,8 @@ impl Tenant {
             && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
     }
 
-    /// Returns timers that trigger the admission of deferred conversations. There is one, due immediately, for each
-    /// open queue that has both free space and conversations waiting to enter.
+    /// Returns an immediately due timer for each queue that can now admit conversations that it could not take earlier.
+    /// Such a queue is open, has free space, and has conversations waiting to enter.
     pub(crate) fn admission_timers(&self) -> Vec<Due> {
         let wanted = self.index.deferred.keys();
         let rows = wanted.filter_map(|id| Some((*id, self.stored.queues.get(id)?)));
@@ -78,7 +80,8 @@ pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Re
     Ok(())
 }
 
-/// Admits as many of the conversations that are waiting to enter `queue` as it has space for, oldest first.
+/// Moves conversations that are waiting to enter `queue` into it, oldest first, until the queue is full or the batch
+/// limit is reached.
 pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
     let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
     if !d.base().can_admit(queue, &row) {

@@ -161,8 +161,9 @@ pub(crate) fn set_alarms(row: &mut crate::state::rows::conversation::Conversatio
     }
 }
 
-/// Restarts the escalation, skill relaxation and backup agent timers of a queue's conversations after a settings
-/// change. Only the steps whose settings differ from `before` are restarted.
+/// Applies changed queue settings to the conversations already in the queue by restarting their timers. This covers
+/// escalation, skill relaxation and backup agents. `before` holds the previous settings, and nothing happens if these
+/// three are unchanged.
 pub(crate) fn rearm(d: &mut Draft<'_>, queue: QueueId, before: &QueueSettings) -> Result<(), Rejection> {
     let settings = d.queue(queue)?.settings.clone();
     let escalates = settings.escalations != before.escalations;

@@ -63,8 +63,9 @@ impl Tenant {
     }
 }
 
-/// Returns whether a message can take the fast path. Its author must be the customer or the assignee, both must have
-/// written before, and no external channel or external participant may be involved.
+/// Returns whether a message can be applied in place, bypassing the general message handler. The author must be the
+/// customer or the assigned agent, and both must already have sent a message. The conversation must have no external
+/// channel or external participant.
 fn is_eligible(row: &Conversation, author: &Author) -> bool {
     let Stage::Assigned { agent: owner, .. } = row.stage else {
         return false;

@@ -150,8 +150,8 @@ fn make(
     Ok(receipt)
 }
 
-/// Records whose turn an offer used under round-robin assignment or weighted queue selection. This lets a new leader
-/// continue the rotation after a failover. `last` is the last agent who received the offer.
+/// Saves the current position in the round-robin rotation of agents or the weighted rotation of queues after an offer.
+/// This lets a new leader continue the rotation after a failover. `last` is the last agent who received the offer.
 fn record_offer_turn(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -214,8 +214,8 @@ fn may_be_assigned(
     }
 }
 
-/// Checks that the agent is qualified for the conversation. They must be a member of its queue, belong to a tier that
-/// may currently serve it, and have the required attributes and skills.
+/// Checks that the agent is qualified for the conversation. They must be a member of its queue and have the required
+/// attributes and skills. If they are a backup agent, their tier must already be eligible for the conversation.
 pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {

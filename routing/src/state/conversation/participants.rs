@@ -1,5 +1,5 @@
-//! Participants other than the customer and the assignee: consult, conference, monitor, whisper, barge and warm
-//! transfer.
+//! Adds and removes a conversation's participants other than the customer and the assignee. These are agents invited to
+//! a consultation, conference or warm transfer, and supervisors who monitor, whisper or barge in.
 //!
 //! - Agents invited to a consultation or conference take part while the conversation is assigned or paused. They leave
 //!   when it is requeued, cold-transferred, manually reassigned, snoozed or closed. Supervisors stay until it is
@@ -10,7 +10,7 @@
 //!   conversation already counts toward that participant's capacity.
 //! - A warm transfer withdraws pending invitations. The other participants stay.
 //! - When the assignee's lease ends or they sign out, the connected agent who has been in the conference longest takes
-//!   over. The customer is already talking to that agent. If there is none, the conversation is requeued.
+//!   over, because the customer is already talking to them. If there is none, the conversation is requeued.
 //! - If the customer can already see the new assignee, no leave and join entries are shown. The transcript records
 //!   [`EntryKind::TookOver`] instead, which only staff see.
 //! - A disconnected agent remains a participant until their lease ends.
@@ -360,8 +360,8 @@ pub(crate) fn whisper(
     })
 }
 
-/// Checks that a participant may write to the customer. Returns whether their message counts as an agent's reply, which
-/// a supervisor's does not.
+/// Checks that a participant may write to the customer, and returns whether their message counts as an agent's reply. A
+/// supervisor's message does not count.
 pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
     d.agent(agent)?;
     match d.conversation(id)?.role_of(agent) {
@@ -430,8 +430,8 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
     Ok(d.conversation(id)?.role_of(agent) == Some(Role::Conference) && d.agent(agent)?.is_connected())
 }
 
-/// Ends the participant role, if any, of an agent who is becoming the assignee. Returns the transcript entry that
-/// announces the new assignee.
+/// Removes an agent from the conversation's additional participants, if they are one, because they are becoming its
+/// assignee. Returns the transcript entry that announces the new assignee.
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
     const REASON: &str = "became the assignee";
     match d.conversation(id)?.role_of(agent) {

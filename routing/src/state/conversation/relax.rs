@@ -17,7 +17,8 @@ use crate::state::rows::conversation::{Alarm, Conversation};
 use crate::state::rows::queue::Queue;
 use crate::state::validate;
 
-/// A working copy of a conversation's required and preferred skills, to which relaxation steps are applied.
+/// A working copy of a conversation's required and preferred skills. It is used to compute how the requirements loosen
+/// as the conversation waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SkillRequest {
     required: Vec<Requirement>,
@@ -62,7 +63,8 @@ fn asks(row: &Conversation) -> SkillRequest {
     }
 }
 
-/// Restores a conversation's original skill requirements and limits it to the first tier of agents again.
+/// Restores a conversation's original skill requirements, and withdraws the backup agents that became eligible as it
+/// waited.
 pub(crate) fn start_over(row: &mut Conversation) {
     row.relaxed = 0;
     row.rings = 0;
@@ -101,8 +103,8 @@ pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
     }
 }
 
-/// Returns the queue's additional tiers of agents, numbered from 1, each with the condition under which it becomes
-/// eligible.
+/// Returns the queue's tiers of backup agents as pairs of a tier number, starting at 1, and the condition that makes
+/// the tier eligible.
 fn rings(settings: &QueueSettings) -> impl Iterator<Item = (u8, RingOpens)> + '_ {
     let numbered = settings.rings.iter().take(limits::RINGS_MAX).zip(1..);
     numbered.map(|(ring, tier)| (tier, ring.opens))
@@ -166,7 +168,8 @@ pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Res
 }
 
 /// Makes the backup agents in tier `ring` eligible for all of a queue's conversations, or ineligible if `shared` is
-/// false. The queue manager requests this when the tier's load condition starts or stops holding.
+/// false. The queue manager requests this when the queue becomes overloaded or recovers, according to the tier's
+/// configured condition.
 pub(crate) fn share_ring(
     d: &mut Draft<'_>,
     id: QueueId,
@@ -214,8 +217,8 @@ pub(crate) fn share_ring(
     Ok(d.receipt())
 }
 
-/// Updates a queue's active tiers of backup agents after a settings change. Returns the bit mask `shared` without the
-/// tiers that no longer have a load condition in `settings`.
+/// Returns which tiers of backup agents keep helping an overloaded queue after its settings change. `shared` and the
+/// result are bit masks of tiers. A tier is dropped if `settings` no longer activates it on overload.
 pub(crate) fn still_shared(settings: &QueueSettings, shared: u8) -> u8 {
     let may_be = rings(settings).filter(|(_, opens)| matches!(opens, RingOpens::While(_)));
     may_be.fold(0, |bits, (tier, _)| bits | 1 << tier) & shared

@@ -62,8 +62,8 @@ fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
     at_work(owner) && owner.serves(channel)
 }
 
-/// Reassigns or requeues paused conversations that this agent can no longer resume, because the agent stopped working
-/// or no longer handles the channel. Only conversations that are waiting for the agent to have capacity are affected.
+/// Reassigns or requeues paused conversations that are waiting for this agent to have free capacity. This happens only
+/// if the agent has stopped working or no longer handles the conversation's channel.
 pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
@@ -123,8 +123,8 @@ pub(crate) fn resume_when_capacity_frees(d: &mut Draft<'_>, agent: AgentId) -> R
     Ok(())
 }
 
-/// Releases the paused conversations that were waiting for an agent who has gone offline. Each goes to a conference
-/// participant or to the front of its queue.
+/// Reassigns the paused conversations that were waiting to resume with an agent who has now gone offline. Each goes to
+/// another agent in its conference, or otherwise to the front of its queue.
 pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &UnassignReason) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         if !d.conversation(id)?.returns {

@@ -32,8 +32,9 @@ impl Conversation {
         self.extras.as_ref().is_some_and(|extras| extras.promised)
     }
 
-    /// Returns whether the conversation is on hold because its customer is absent. It keeps its position but is not
-    /// offered. Callbacks and conversations with guaranteed service are never held.
+    /// Returns whether the conversation is on hold because its customer is disconnected. It keeps its position in the
+    /// queue but is not offered to agents. A conversation that can be served without the customer, such as a callback
+    /// request, is never on hold.
     pub(crate) fn held(&self) -> bool {
         !self.customer_present() && self.callback().is_none() && !self.promised()
     }

@@ -165,11 +165,11 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     })
 }
 
-/// Returns an existing conversation for the customer to continue instead of starting a new one. This is their newest
-/// open conversation on the channel, if they have reached the tenant's `open_per_channel` limit.
+/// Returns the customer's newest open conversation on the channel if they have reached the tenant's `open_per_channel`
+/// limit. The customer then continues that conversation instead of starting a new one.
 ///
-/// Two browser tabs that start a chat at once therefore share a conversation. Conversations that are started by staff
-/// or with a schedule are always new.
+/// For example, two browser tabs that start a chat at once can share a conversation. Conversations that are started by
+/// staff or with a schedule are always new.
 fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<ConversationId> {
     if !is_customer_initiated(d, who) || who.schedule.is_some() {
         return None;
@@ -332,8 +332,10 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
     }
 }
 
-/// Reserves the conversation for the agent and the number of milliseconds in `preference`. Clears any reservation
-/// instead if `preference` is `None` or the agent fails [`can_become_available`].
+/// Temporarily reserves the conversation for one agent. `preference` holds the agent and the duration in milliseconds.
+///
+/// Clears any reservation instead if `preference` is `None`, or if the agent is unavailable or does not handle the
+/// channel (see [`can_become_available`]).
 pub(crate) fn prefer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -361,8 +363,8 @@ fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> boo
     who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
 }
 
-/// Cancels reservations for `agent` that the agent can no longer honor, for example after going away. The conversations
-/// can then be offered to other agents.
+/// Cancels conversations' reservations for `agent` if the agent is no longer available or no longer handles their
+/// channel. The conversations can then be offered to other agents.
 pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     // Only presence and settings matter, so skip the scan for the common changes, which are offers and assignments.
     let before = d.stored().agents.get(&agent);
@@ -447,8 +449,8 @@ pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Res
     Ok(())
 }
 
-/// Sets a conversation to waiting in its current queue, and sets its timers. Does nothing if an escalation step closed
-/// it when it joined the queue.
+/// Puts a conversation in the waiting stage in its current queue, and starts its timers. Does nothing if the
+/// conversation is already closed, which an escalation step can cause when it joins the queue.
 pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     if matches!(d.conversation(id)?.stage, Stage::Closed { .. }) {

@@ -78,8 +78,8 @@ fn eligibility_changed(d: &Draft<'_>) -> bool {
     !d.changes.queues.is_empty() || d.changes.agents.iter().any(agent_changed)
 }
 
-/// Returns an agent who transferred this waiting conversation and should be offered it again because no other agent is
-/// eligible. If several qualify, returns the earliest to transfer it.
+/// Picks an agent who transferred this waiting conversation away but should be offered it again, because no other agent
+/// is eligible. If several qualify, picks the one who transferred it first.
 fn sender_to_readmit(d: &Draft<'_>, row: &Conversation) -> Option<AgentId> {
     if row.stage != Stage::Waiting || row.offers.only.is_some() {
         return None;

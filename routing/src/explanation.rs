@@ -24,11 +24,11 @@ pub struct Offer {
     pub agent: AgentId,
     /// The queue from which the conversation was offered.
     pub queue: QueueId,
-    /// The agent's tier in the offer's queue, where higher tiers are backup agents. It is 0 for a primary agent or if
-    /// the tier is unknown.
+    /// The agent's tier in the offer's queue: 0 for a primary agent, and higher for a backup agent. It is also 0 if the
+    /// tier is unknown.
     pub tier: u8,
-    /// A bit mask of the queue's relaxation steps, which lower a conversation's skill requirements as it waits. Bit n
-    /// is set if step n was applied before the offer.
+    /// A bit mask of the relaxation steps that were applied before the offer, with bit n for step n. A relaxation step
+    /// lowers a conversation's skill requirements after it has waited for some time.
     pub relaxed: u8,
 }
 
@@ -241,7 +241,7 @@ fn reason(failed: &FailedPredicate, names: &impl Names) -> String {
     }
 }
 
-/// Formats how many agents each eligibility check ruled out, as in `3 are not available, 1 is at capacity`.
+/// Formats the number of agents who failed each eligibility check, as in `3 are not available, 1 is at capacity`.
 fn removed(removed: &[(String, u32)]) -> String {
     let words: Vec<String> = (removed.iter())
         .map(|(predicate, count)| {

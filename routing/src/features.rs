@@ -112,7 +112,7 @@ pub struct PushSubscription {
 pub struct BotState {
     /// The agent ID under which the bot acts.
     pub bot: AgentId,
-    /// The sequence number of the last transcript entry that the bot has answered.
+    /// The sequence number of the last transcript entry that the bot has responded to.
     pub read: Seq,
     /// The code of the language in which the bot answers.
     pub language: String,
@@ -146,7 +146,7 @@ pub struct FlowState {
     pub article: Option<String>,
     /// The customer's question that prompted the most recent knowledge base article.
     pub question: String,
-    /// A digest of the customer's validated answers, used to detect tampering. The answers themselves are stored in
-    /// conversation attributes, which the customer can change.
+    /// A digest of the answers that the bot has collected and validated. The answers are stored in conversation
+    /// attributes that the customer can edit, so the digest is needed to detect tampering.
     pub answers: String,
 }

@@ -73,8 +73,8 @@ pub struct History {
     timers: BTreeMap<Timer, Millis>,
     entries: BTreeMap<ConversationId, Entries>,
     items: BTreeMap<AgentId, u64>,
-    /// For each conversation, the time at which it started waiting and the value of the `openings` counter at its
-    /// latest event.
+    /// The time when each conversation started waiting, paired with the value of `openings` at its latest event. The
+    /// counter shows whether a queue has opened since then, which may legitimately change the start time.
     ages: BTreeMap<ConversationId, (Millis, u64)>,
     /// The total number of times that a queue has changed from closed to open.
     openings: u64,
@@ -256,8 +256,8 @@ impl History {
         }
     }
 
-    /// Returns the queues, agents and waiting conversations as a queue manager would know them from the events alone.
-    /// They are in the same order as in [`Tenant::views`].
+    /// Returns the queues, agents and waiting conversations, as reconstructed from the events alone. They are in the
+    /// same order as in [`Tenant::views`].
     pub fn views(&self) -> Views {
         let mut timers: Vec<Due> = self
             .timers
@@ -342,8 +342,8 @@ impl History {
     }
 }
 
-/// Checks that an increase in an agent's load fits their capacity. Existing load may exceed a capacity that was
-/// lowered.
+/// Checks that an agent's load did not increase beyond their capacity. A load that did not increase may exceed the
+/// capacity, because the capacity may have been lowered.
 fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(), Violation> {
     let held = |channel| before.and_then(|before| before.load.get(channel)).copied().unwrap_or(0);
     let Some((raised, _)) = after.load.iter().find(|(channel, n)| **n > held(channel)) else {

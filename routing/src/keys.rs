@@ -111,7 +111,8 @@ fn with_rule(id: ConversationId) -> u128 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CustomerNumber(pub u128);
 
-/// Hashes two byte strings. Length prefixes keep different pairs from producing the same input.
+/// Hashes a pair of byte strings to 128 bits. Each string is prefixed with its length, so that `("ab", "c")` and
+/// `("a", "bc")` hash differently.
 fn number(parts: [&[u8]; 2]) -> u128 {
     let mut hash = Sha256::new();
     for part in parts {
@@ -136,8 +137,8 @@ pub struct Keys {
     /// The stored secret seeds, each of which derives the keys in one subtree of the key tree. The subtrees do not
     /// overlap. A key outside all of them has been erased.
     pub(crate) seeds: BTreeMap<KeyPath, Seed>,
-    /// How many times each customer's data has been erased, keyed by a hash of the customer ID. The count ensures that
-    /// a customer who returns after an erasure gets a new encryption key.
+    /// The number of times that each customer's data has been erased, indexed by a hash of the customer ID. The count
+    /// is part of the key derivation, so a customer who returns after an erasure gets a new encryption key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
 }
 
@@ -150,7 +151,7 @@ impl Keys {
         }
     }
 
-    /// Returns whether the tenant has any encryption keys. Until it does, data is stored unencrypted.
+    /// Returns whether the tenant has any encryption keys. A tenant without keys stores its data unencrypted.
     pub fn any(&self) -> bool {
         !self.seeds.is_empty()
     }
@@ -182,8 +183,8 @@ impl Keys {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
-    /// Finds the stored seed that can derive the key tree node `place`, and returns it with its position. Returns
-    /// `None` if there is none, for example after an erasure.
+    /// Returns the position and seed of the stored key tree node whose subtree contains `place`. Returns `None` if
+    /// there is no such node, for example after an erasure.
     fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
         let before = self.seeds.range(..=place).next_back();
         let nearest = before.into_iter().chain(self.seeds.range(place..).next());

@@ -6,8 +6,8 @@ pub const BODY_MAX_BYTES: usize = 32 << 10;
 pub const CUSTOMER_MAX_BYTES: usize = 128;
 /// The maximum length of a name or short label (queue, agent, skill, channel, reason or rule), in bytes.
 pub const NAME_MAX_BYTES: usize = 64;
-/// A customer who has this many open conversations, including snoozed ones, cannot start another. If the tenant's
-/// `open_per_channel` setting is higher, it applies instead.
+/// The maximum number of open conversations per customer, including snoozed ones. If the tenant's `open_per_channel`
+/// setting is higher, that setting applies instead.
 pub const OPEN_PER_CUSTOMER_MAX: usize = 20;
 /// The maximum number of attributes that a customer may set on one conversation, including those from their token.
 pub const ATTRIBUTES_MAX: usize = 64;
@@ -56,29 +56,30 @@ pub const ESCALATIONS_MAX: usize = 8;
 pub const RELAXATIONS_MAX: usize = 8;
 /// The maximum number of overflow rings (groups of backup agents) per queue, not counting the primary agents in tier 0.
 pub const RINGS_MAX: usize = 7;
-/// The maximum number of waiting conversations that are rescheduled when a queue's escalation, skill relaxation or
-/// overflow settings change. The oldest are rescheduled, and the rest keep their existing deadlines.
+/// The maximum number of waiting conversations that are updated when a queue's escalation, skill relaxation or overflow
+/// settings change. To keep the command fast, only the oldest conversations get new deadlines.
 pub const REARM_MAX: usize = 10_000;
 /// The minimum time that backup agents keep serving an overloaded queue, in milliseconds. It prevents them from being
 /// added and removed repeatedly as the load fluctuates.
 pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
-/// The minimum sample size for a queue's service level, in recent conversations. With fewer, a low service level does
-/// not bring in backup agents.
+/// The minimum number of recent conversations needed to act on a queue's service level. With a smaller sample, a low
+/// service level does not add backup agents to the queue.
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
-/// The maximum number of wait estimates that the queue manager retains for offered conversations, in case they return
-/// to the queue.
+/// The maximum number of wait estimates that the queue manager keeps for conversations that have been offered to an
+/// agent. An estimate is needed again if the offer is not accepted.
 pub const RETAINED_ESTIMATES_MAX: usize = 4_096;
-/// The longest wait estimate that is reported, in milliseconds (24 hours). Estimates assume constant staffing, which
-/// does not hold for longer.
+/// The longest wait estimate that is reported, in milliseconds (24 hours). Longer estimates would be unreliable,
+/// because they assume that staffing stays constant.
 pub const ESTIMATE_MAX_MS: u64 = 24 * 3_600_000;
 /// The maximum number of agents to whom one conversation can be offered at once.
 pub const PARALLEL_OFFERS_MAX: usize = 8;
 /// The maximum number of participants and pending invitations in one conversation, not counting the customer and the
 /// assignee.
 pub const PARTICIPANTS_MAX: usize = 8;
-/// The timeout for an invitation to join a conversation when its queue's `offer_timeout_ms` is 0, in milliseconds.
+/// The default timeout for an invitation to join a conversation, in milliseconds. It applies when the queue's
+/// `offer_timeout_ms` is 0.
 pub const INVITATION_MS: u64 = 20_000;
-/// The maximum number of assignments per time window that an agent's rate limit can allow.
+/// The highest value that an agent's rate limit can be set to, in offers per time window.
 pub const RATE_MAX: u8 = 32;
 /// The upper limit of the `batch_max` setting, which controls how many conversations and agents are matched in one
 /// batch.
@@ -102,8 +103,7 @@ pub const SURVEY_COMMENTS_MAX: usize = 16;
 pub const SURVEY_COMMENT_MAX_BYTES: usize = 2_000;
 /// The longest time for which a conversation can be snoozed, in milliseconds (one year).
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
-/// How long a conversation that was snoozed until an agent returns stays reserved for that agent once they are back, in
-/// milliseconds.
+/// How long a conversation is reserved for an agent whose return ended its snooze, in milliseconds.
 pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
 /// The highest customer satisfaction (CSAT) rating. Ratings of 4 and 5 count as satisfied.
 pub const RATING_MAX: u8 = 5;
@@ -112,8 +112,8 @@ pub const RETAINED_REPORT_INTERVALS: u64 = 4;
 /// The maximum number of metric rows kept in memory per tenant. Above this limit, the oldest rows are emitted as events
 /// and removed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
-/// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond this
-/// limit, the oldest are dropped and count as having had no repeat contact.
+/// The maximum number of resolved conversations per tenant that are tracked to detect customers who contact support
+/// again. Beyond this limit, the oldest are dropped and counted as resolved without a repeat contact.
 pub const RESOLUTIONS_MAX: usize = 200_000;
 /// The default first contact resolution (FCR) window, in milliseconds (seven days). A customer who returns within it
 /// counts as a repeat contact.
@@ -138,8 +138,8 @@ pub const FEED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
 /// The length of one time segment of the event feed, in milliseconds (one hour). Expired items are deleted a whole
 /// segment at a time.
 pub const FEED_PART_MS: u64 = 3_600_000;
-/// The minimum retention period of a tenant's audit log, in milliseconds (two years). An annual audit can then also see
-/// the previous year.
+/// The minimum retention period of a tenant's audit log, in milliseconds. It is two years, so that an annual audit can
+/// also cover the previous year.
 pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
 /// The length of one time segment of the audit log, in milliseconds (30 days). Expired records are deleted a whole
 /// segment at a time.
@@ -177,10 +177,11 @@ pub const FILES_MAX_BYTES: u64 = 64 << 30;
 pub const CONVERSATIONS_MAX: usize = 2_000_000;
 /// The number of recent command results that are retained per client instance to answer retries.
 pub const IDEMPOTENCY_WINDOW: usize = 64;
-/// The maximum number of client instances per user or API key that have their command results cached for retries. The
-/// least recently used instance is evicted first.
+/// The maximum number of client instances that each user or API key can have in the idempotency cache, which stores
+/// command results for retries. The least recently used instance is evicted first.
 pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
-/// How long an inactive client instance's command results are retained to answer retries, in milliseconds (one day).
+/// How long the idempotency cache keeps a client instance's command results after its last command, in milliseconds
+/// (one day).
 pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
 /// The number of recent items of an agent's event stream that are retained for clients that reconnect.
 pub const AGENT_STREAM_WINDOW: usize = 256;
@@ -206,8 +207,8 @@ pub const UNSEEN_MENTIONS_MAX: usize = 100;
 /// The number of recent message IDs from a channel provider that each conversation retains per direction. They are used
 /// to detect duplicate deliveries and to match delivery reports to messages.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;
-/// How long delivery of an outbound message is attempted, in milliseconds (three days). A conversation on an
-/// asynchronous channel is not archived until this long after its last message.
+/// How long the server keeps trying to deliver an outbound message, in milliseconds (three days). A conversation on an
+/// asynchronous channel stays unarchived for at least this long after its last message.
 pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
 /// The maximum number of outbound messages per conversation that can be queued for delivery to a channel provider.
 /// Further messages fail immediately.

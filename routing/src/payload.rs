@@ -52,7 +52,7 @@ pub enum ScheduleUntil {
 pub struct Schedule {
     /// The time or event that ends the snooze.
     pub until: ScheduleUntil,
-    /// Whether the conversation keeps the time at which it first started waiting, and therefore its queue position. If
-    /// `false`, it is queued as a new arrival.
+    /// Whether the conversation keeps its original arrival time, and therefore its place in the queue. If `false`, it
+    /// is queued as a new arrival.
     pub keep_age: bool,
 }

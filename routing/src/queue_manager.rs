@@ -119,13 +119,13 @@ pub struct WaitDiagnosis {
     pub estimate: Option<WaitEstimate>,
 }
 
-/// A scheduled change that can make more agents eligible for a waiting conversation: its skill requirements are
-/// relaxed, or another ring (tier) of agents opens.
+/// A scheduled change that can make more agents eligible for a waiting conversation. It either relaxes the
+/// conversation's skill requirements or adds a tier of backup agents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
     /// The time of the change, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The number of the ring (tier of agents) that becomes eligible, or `None` if the change relaxes the skill
+    /// The tier of backup agents that this change makes eligible, or `None` if the change relaxes the skill
     /// requirements instead.
     pub ring: Option<u8>,
     /// The number of additional agents who become eligible with this change, assuming that agent presence and load stay
@@ -246,9 +246,10 @@ pub struct QueueMetrics {
     pub oldest_since_ms: Option<Millis>,
     /// The number of queue members in each presence state.
     pub agents: AgentMetrics,
-    /// The number of conversations that the available members could handle at once if they were all idle.
+    /// The total number of conversations that the queue's available agents can handle at once, regardless of their
+    /// current load.
     pub slots: u32,
-    /// The number of additional conversations that the available members could take now.
+    /// The number of additional conversations that the queue's available agents could take now.
     pub free_slots: u32,
     /// The number of additional conversations that the queue's available agents could take now. Agents who are not
     /// eligible for any of its waiting conversations are excluded.
@@ -345,10 +346,11 @@ impl QueueManager {
         manager
     }
 
-    /// Updates the indexes with an event from the committed log entry at `index`.
+    /// Updates the queue manager with an event from the committed log entry at `index`.
     ///
-    /// The caller must pass all events of an entry, in order, before the next call to [`Self::decide`]. Events that do
-    /// not affect routing, or that the initial views already reflect, are ignored.
+    /// The caller must pass all events of an entry, in order, before the next call to [`Self::decide`]. An event is
+    /// ignored if it does not affect routing or is already included in the snapshot that the queue manager started
+    /// from.
     pub fn observe(&mut self, index: u64, event: &Event) {
         if index <= self.start && self.start > 0 {
             return;
@@ -580,11 +582,11 @@ impl QueueManager {
         self.pending.remove(id);
     }
 
-    /// Discards pending decisions that were reported as applied or unknown but have produced no events. Releases the
-    /// conversations and agent capacity that they reserved.
+    /// Resolves the pending decisions whose outcome was reported as applied or unknown, but whose events never arrived.
+    /// They are discarded, which releases the conversations and agent capacity that they reserved.
     ///
     /// Call this after a read barrier on the replicated log, once every event up to the barrier has been passed to
-    /// [`Self::observe`].
+    /// [`Self::observe`]. At that point, no more events can arrive for those decisions.
     pub fn barrier_passed(&mut self) {
         // An injected bug, used to verify that the tests detect it.
         let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
@@ -633,8 +635,8 @@ impl QueueManager {
         wakes.into_iter().flatten().min()
     }
 
-    /// Advances the time used for positions, estimates and explanations, without making decisions. An earlier time is
-    /// ignored.
+    /// Advances the queue manager's clock without making decisions. The clock is used to compute queue positions, wait
+    /// estimates and explanations, and it never moves backward.
     pub fn pass_time(&mut self, now_ms: Millis) {
         self.now_ms = self.now_ms.max(now_ms);
     }
@@ -650,14 +652,18 @@ impl QueueManager {
 
     /// Estimates how much longer a conversation will wait until an agent takes it.
     ///
-    /// Returns `None` if the conversation is not waiting, waits for its queue to open or has no available agent who can
-    /// serve it. Also returns `None` if an estimate needs handle times that the queue does not have yet, or exceeds
-    /// [`crate::limits::ESTIMATE_MAX_MS`].
+    /// Returns `None` in any of these cases:
+    ///
+    /// - The conversation is not waiting, or is waiting for its queue to open.
+    /// - No available agent can serve it.
+    /// - The estimate depends on handle times, and the queue has not measured any yet.
+    /// - The estimate exceeds [`crate::limits::ESTIMATE_MAX_MS`].
     pub fn estimate(&self, conversation: ConversationId) -> Option<WaitEstimate> {
         self.index.estimate(conversation, self.now_ms, &self.timers)
     }
 
-    /// Estimates the wait of a conversation without skill requirements that joins the end of the queue now.
+    /// Estimates how long a new conversation would wait if it joined the end of the queue now. The conversation is
+    /// assumed to have no skill requirements.
     ///
     /// Returns `None` if the queue does not exist, or in the same cases as [`Self::estimate`].
     pub fn estimate_for_newcomer(&self, queue: QueueId) -> Option<WaitEstimate> {

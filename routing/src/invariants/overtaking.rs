@@ -16,8 +16,8 @@ use super::{Violation, holds};
 use crate::ids::{ConversationId, Millis};
 use crate::limits::PRIORITIES;
 
-/// The times at which one conversation arrived and was served. They are used to check that later arrivals were served
-/// first only as far as their priority allows.
+/// A record of when a conversation arrived and when it was served. It is used to check that a queue served its
+/// conversations in a valid order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
     /// The conversation that was served.

@@ -83,20 +83,22 @@ pub(super) struct Agent {
     pub(super) handled_today: u32,
     pub(super) today_since_ms: Millis,
     pub(super) speeds: Arc<HandleTimes>,
-    /// Whether offers to the agent are delayed because one was rejected and the agent has not been updated since.
+    /// Whether offers to this agent are delayed after a rejected offer. The delay ends early if the agent's state
+    /// changes.
     pub(super) in_backoff: bool,
     /// The queue manager's event count when this agent was last updated. Used to tell whether the agent changed after
     /// an offer was decided.
     pub(super) changed: u64,
     /// The channels on which the agent can receive an offer now, as one bit per channel of the agent's profile.
     pub(super) free: u32,
-    /// The channels on which the agent has spare capacity, as one bit per channel of the agent's profile. Ignores the
-    /// rate limit and warm-up, which do not apply to conversations reserved for this agent.
+    /// A bit mask of the channels on which the agent has spare capacity, ignoring their rate limit and warm-up period.
+    /// It is used for conversations reserved for this agent, which are exempt from both.
     pub(super) room: u32,
-    /// The sign-in time, at which the warm-up period starts.
+    /// The time when the agent signed in. Their warm-up period starts at this time.
     pub(super) signed_in_at_ms: Millis,
     pub(super) recent: Vec<Millis>,
-    /// The time until which the rate limit or warm-up blocks automatic offers.
+    /// The time when the agent's rate limit or warm-up period stops blocking automatic offers, or `None` if offers are
+    /// not blocked.
     pub(super) paced_until_ms: Option<Millis>,
     /// The values used to rank this agent against other free agents. They may be stale while the agent is not free.
     pub(super) key: FreeKey,
@@ -167,8 +169,8 @@ impl Agent {
         }
     }
 
-    /// Returns how many units the agent is using of the capacity that the channel `shape` draws on. Interruptible and
-    /// non-interruptible channels have separate capacities.
+    /// Returns the number of capacity units that the agent is using for interruptible work if the channel `shape` is
+    /// interruptible, or for other work if it is not. Pending offers are included.
     pub(super) fn used_like(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.held.interruptible.saturating_add(self.reserved.interruptible),

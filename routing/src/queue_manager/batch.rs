@@ -37,10 +37,10 @@ use crate::command::Explanation;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 
-/// The points that each level of a requested skill adds to a match score. The agent's rank adds only 1 to 64 points, so
-/// skill level always takes precedence.
+/// The weight of one skill level in the score of a conversation-agent match. The only other term, the agent's rank,
+/// adds 1 to 64 points, so a higher skill level always wins.
 const LEVEL_POINTS: i64 = 64;
-/// The score of matching a conversation with an ineligible agent, lower than any total of valid scores.
+/// The score for matching a conversation with an ineligible agent. It is lower than any sum of valid scores.
 const IMPOSSIBLE: i64 = -(1 << 40);
 
 /// A conversation that was taken from its queue for a batch, with its best candidate agents.
@@ -87,8 +87,8 @@ fn matched(matching: &Matching) -> usize {
     matching.iter().flatten().count()
 }
 
-/// Splits `gain`, a batch's score improvement over greedy matching, into `count` nearly equal shares, one per offer.
-/// Reports then count only the shares of offers that succeed.
+/// Splits a batch's score improvement over greedy matching (`gain`) into `count` nearly equal shares, one per offer.
+/// This lets reports leave out the share of an offer that fails.
 fn parts(gain: u32, count: u32) -> impl Iterator<Item = u32> {
     (0..count).map(move |place| gain / count + u32::from(place < gain % count))
 }

@@ -27,8 +27,7 @@ pub(super) struct Choice {
     pub(super) explanation: Explanation,
 }
 
-/// The number of failed searches for a free agent that triggers a recomputation of which conversations can still be
-/// matched.
+/// The number of failed searches for a free agent to allow before recomputing which conversations can still be matched.
 const MISSES: u32 = 16;
 
 impl Index {
@@ -79,8 +78,8 @@ impl Index {
         }
     }
 
-    /// Returns the conversation classes (groups with identical requirements) that a free agent might be able to serve.
-    /// Covers only the 64 class handles in bit set word `word`, and skips empty classes.
+    /// Returns the nonempty conversation classes (groups with identical requirements) that a free agent might be able
+    /// to serve. Only the 64 classes whose handles start at `64 * word` are considered.
     pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {

@@ -29,7 +29,8 @@ use crate::ids::Millis;
 use crate::settings::{CrossQueue, RoutingSettings};
 use crate::view::{QueueRates, stride};
 
-/// The cap on waits and handle times (over 4,000 years), which keeps products of three factors within 127 bits.
+/// The cap on wait and handle times when scoring a queue (over 4,000 years). It prevents `i128` overflow when three
+/// factors are multiplied.
 const SPAN_MAX_MS: Millis = 1 << 47;
 
 /// Aggregates over all queues, used by the policies that compare a queue with the whole tenant.
@@ -163,8 +164,8 @@ impl Index {
         }
     }
 
-    /// Advances a queue's virtual time in weighted scheduling after it is served. An expedited conversation
-    /// (`out_of_turn`) does not advance the tenant-wide virtual time.
+    /// Advances a queue's virtual time in weighted (stride) scheduling after one of its conversations is served. Also
+    /// advances the tenant-wide virtual time, unless the conversation was expedited (`out_of_turn`).
     pub(super) fn charge(&mut self, queue: u32, out_of_turn: bool) {
         if self.routing.cross_queue != CrossQueue::Weighted {
             return;

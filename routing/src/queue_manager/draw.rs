@@ -23,8 +23,8 @@ fn seeded(conversation: ConversationId, offers: u32) -> SplitMix64 {
     SplitMix64::new(seed)
 }
 
-/// Free agents with the same weight in a random draw. `from..to` is the range of agents that the binary search has not
-/// yet ruled out.
+/// A group of free agents who have the same weight in a weighted random draw. The draw finds the winner by binary
+/// search, and `from..to` is the part of this group that remains to be searched.
 struct WeightGroup<'a> {
     agents: &'a Ranked<(AgentId, u32)>,
     weight: u64,

@@ -1,9 +1,10 @@
-//! Tracks which class of conversations to serve next, incrementally across a burst of decisions.
+//! Tracks which class (group of conversations with identical requirements) to serve next. The result is updated
+//! incrementally after each routing decision.
 //!
-//! Candidate classes ([`Index::candidate_classes`]) are stored in heaps called *lines*. Queues whose sort keys are
-//! comparable across queues share one line, and every other queue has its own. The lines are ranked by the claim of
-//! their first class. A decision repositions one class in its line, and that line in the ranking. Stale entries are
-//! removed lazily when they reach the top of a heap.
+//! Candidate classes ([`Index::candidate_classes`]) are stored in heaps called *lines*. Queues whose sort keys can be
+//! compared directly share one line, and every other queue has its own. The lines are ranked by applying the
+//! cross-queue policy to their first classes. A decision repositions one class in its line, and that line in the
+//! ranking. Stale entries are removed lazily when they reach the top of a heap.
 //!
 //! This cache is valid for one call to `decide`, during which the time, the settings and the set of classes do not
 //! change.
@@ -30,16 +31,17 @@ struct ClassLine {
     classes: BinaryHeap<Reverse<(QueueRank, u32)>>,
     /// The sort key and handle of the conversation class that was at the top of the heap when it was last checked.
     first: Option<(QueueRank, u32)>,
-    /// The cross-queue precedence of the heap's first conversation, or `None` while the heap is not ranked.
+    /// The score of this heap's first conversation, used to decide which queue to serve first. It is `None` until the
+    /// heap is ranked against the other heaps.
     claim: Option<QueueClaim>,
 }
 
-/// An entry in the ranking of heaps of waiting conversations. The ranking determines which heap is served next.
+/// A heap of waiting conversations, as listed in the ranking that determines which heap is served next.
 #[derive(Clone, Copy, Debug)]
 struct RankedLine {
     line: u32,
-    /// The handle of a pool (group of free agents) that can serve the heap's first conversation, cached until that pool
-    /// empties. [`NONE`] means that all pools must be checked.
+    /// The handle of a pool (group of free agents) that can serve the heap's first conversation. It saves a search as
+    /// long as that pool has a free agent. [`NONE`] means that all pools must be checked.
     pool: u32,
 }
 
@@ -57,14 +59,15 @@ pub(super) struct QueueHeads {
     unranked: Vec<u32>,
     /// The heaps of waiting conversations, in ascending order of precedence. The last one is served next.
     ranking: Vec<RankedLine>,
-    /// The groups of free agents (pools) that `ranking` depends on. If one of them empties, the ranking must be
-    /// rechecked.
+    /// The pools (groups of free agents) that the entries of `ranking` expect to serve them. If one of these pools runs
+    /// out of agents, the ranking must be rechecked.
     relied_on: BitSet,
-    /// Whether `ranking` must be rechecked, because an agent pool in `relied_on` became empty or an entry refers to no
-    /// pool.
+    /// Whether to recheck that each entry of `ranking` still has a free agent. It is set when an entry's cached pool of
+    /// agents becomes empty, or when an entry has no cached pool.
     needs_review: bool,
     totals: Totals,
-    /// Whether `changed` lists every conversation class that has changed since the last update.
+    /// Whether the heaps can be updated incrementally from the `changed` list. If `false`, all waiting conversations
+    /// must be rechecked.
     current: bool,
     changed: Vec<u32>,
 }
@@ -150,12 +153,11 @@ impl QueueHeads {
 }
 
 impl Index {
-    /// Returns the class (group of conversations with identical requirements) to serve next. Only classes that a free
-    /// agent might be able to serve are considered.
+    /// Returns the class (group of conversations with identical requirements) to serve next.
     ///
-    /// If no agent turns out to be free, the caller marks the class as unmatchable and calls again. When a queue has
-    /// its own heap and no agent is free for its top class, that class is returned first. The caller then discards it,
-    /// which unblocks the rest of the queue.
+    /// The class may turn out to have no free agent. The caller must then mark it as unmatchable and call again. If
+    /// such a class is blocking the front of its queue, it is deliberately returned first so that the caller removes
+    /// it.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
         while let Some(line) = self.queue_heads.dirty_lines.pop_first() {
@@ -251,7 +253,8 @@ impl Index {
         }
     }
 
-    /// Removes from the heap `line` all conversation classes that can no longer be matched.
+    /// Removes the conversation classes (groups with identical requirements) that no free agent can serve from the heap
+    /// at index `line`.
     fn drop_non_candidates(&mut self, line: u32) {
         let mut classes = std::mem::take(&mut self.queue_heads.lines[line as usize].classes);
         classes.retain(|&Reverse((_, class))| {
@@ -313,8 +316,8 @@ impl Index {
         Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
     }
 
-    /// Builds the ranking entry for the heap `line`. Returns `None` if the heap belongs to a single queue and no agent
-    /// is free for its first conversation.
+    /// Prepares the heap of waiting conversations at index `line` for ranking against the other heaps. Returns `None`
+    /// if no agent is free for its first conversation. The heap that several queues share is exempt from this check.
     fn front(&self, line: u32) -> Option<RankedLine> {
         let without_pool = RankedLine { line, pool: NONE };
         if line == COMMON {

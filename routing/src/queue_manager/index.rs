@@ -97,14 +97,14 @@ pub(super) struct Index {
     pub(super) queues: Vec<Queue>,
     pub(super) queue_of: BTreeMap<QueueId, u32>,
 
-    /// The handles of queues that need a new check of whether to add or remove backup agents.
+    /// The handles of the queues that must be rechecked to see whether they should gain or lose backup agents.
     pub(super) touched: BTreeSet<u32>,
 
     pub(super) waiting: Slab<Waiting>,
     /// Conversations that began to wait since the last call to `decide`.
     pub(super) newcomers: Vec<ConversationId>,
-    /// The conversations assigned since the last call to `decide`, each with its acceptance time if it was assigned
-    /// through an offer. Used to measure how quickly agents accept.
+    /// The conversations assigned since the last call to `decide`. Each is paired with the time when its offer was
+    /// accepted, if there was an offer. Used to measure how quickly agents accept.
     pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
     /// The timestamp of the most recent agent event.
     pub(super) observed_at_ms: Millis,
@@ -118,16 +118,18 @@ pub(super) struct Index {
     pub(super) class_of: BTreeMap<ClassKey, u32>,
     /// The classes of conversations that are reserved for a preferred agent, keyed by that agent.
     pub(super) only_classes: BTreeMap<AgentId, Vec<u32>>,
-    /// The conversation classes that are empty and will be removed by the next cleanup.
+    /// The conversation classes (groups with identical requirements) that are empty and will be removed by the next
+    /// cleanup.
     pub(super) empty_classes: BTreeSet<u32>,
     /// The sort key of the first conversation in each class (group with identical requirements), indexed by class
     /// handle.
     pub(super) heads: Vec<OrderKey>,
     /// Maps each conversation class (group with identical requirements) to the handle of its queue.
     pub(super) queue_of_class: Vec<u32>,
-    /// The conversation classes with at least one conversation that can be offered.
+    /// The conversation classes (groups with identical requirements) that contain a conversation ready to be offered.
     pub(super) nonempty: BitSet,
-    /// The conversation classes whose sort keys cannot be compared with those of other queues.
+    /// The conversation classes (groups with identical requirements) whose sort keys are valid only within their own
+    /// queue. They cannot be compared directly with classes of other queues.
     pub(super) apart: BitSet,
     /// The tenant-wide routing settings.
     pub(super) routing: Arc<RoutingSettings>,
@@ -144,7 +146,8 @@ pub(super) struct Index {
     pub(super) agent_of: IdMap<AgentId, u32>,
     pub(super) profiles: Slab<Profile>,
     pub(super) profile_of: BTreeMap<ProfileKey, u32>,
-    /// The agent profiles that have no agents and will be removed by the next cleanup.
+    /// The profiles (groups of agents with identical routing settings) that have no agents left and will be removed by
+    /// the next cleanup.
     pub(super) empty_profiles: BTreeSet<u32>,
     pub(super) pools: Slab<Pool>,
     /// For each pool (group of interchangeable free agents), the time when its longest-idle agent became idle. Lets a
@@ -155,25 +158,28 @@ pub(super) struct Index {
     pub(super) paces: BTreeSet<(Millis, AgentId)>,
     pub(super) now_ms: Millis,
 
-    /// The agent pools that contain at least one free agent.
+    /// The pools (groups of interchangeable agents) that contain at least one free agent.
     pub(super) free_pools: BitSet,
     /// The pools (groups of interchangeable agents) that gained a free agent since matching last ran to completion.
     pub(super) fresh_pools: BitSet,
     /// The classes (groups of conversations with identical requirements) that gained a conversation since matching last
     /// ran to completion.
     pub(super) fresh_classes: BitSet,
-    /// The conversation classes that newly free agents (`fresh_pools`) might be able to serve. It may include false
-    /// positives, but never omits a class.
+    /// The conversation classes (groups with identical requirements) that newly free agents might be able to serve. The
+    /// set may contain false positives, but no false negatives.
     pub(super) reach: BitSet,
-    /// The agent pools that are already accounted for in `reach`. Avoids adding a pool's conversation classes twice.
+    /// The pools (groups of interchangeable agents) whose eligible conversations have already been added to `reach`. It
+    /// prevents a pool from being processed twice.
     pub(super) reached: BitSet,
-    /// The conversation classes for which no free agent was found. Reset when an agent pool gains a free agent.
+    /// The conversation classes (groups with identical requirements) for which no free agent was found. Reset when an
+    /// agent becomes free and may be able to serve them.
     pub(super) unmatchable: BitSet,
-    /// The number of failed searches for a free agent since `reach` was computed.
+    /// The number of failed searches for a free agent since the set of matchable conversations (`reach`) was last
+    /// computed.
     pub(super) misses: u32,
     /// The cached order in which to serve conversation classes, valid during one call to `decide`.
     pub(super) queue_heads: QueueHeads,
-    /// Caches which conversation classes each group of agent pools can serve, to speed up recomputing `reach`. Valid
+    /// A cache of the conversations that free agents are eligible for, which speeds up recomputing `reach`. It is valid
     /// during one call to `decide`.
     pub(super) unions: Unions,
 }

@@ -30,8 +30,8 @@ pub(super) struct OrderKey {
     arrival: u64,
 }
 
-/// The minimum rank of conversations that are not expedited. Expedited ones all have rank 0, so they are sorted by age
-/// alone.
+/// The offset added to the rank of every conversation that is not expedited. Expedited conversations have rank 0, so
+/// they always go first and are sorted among themselves by age.
 const ORDINARY: u64 = 1 << 63;
 
 impl OrderKey {
@@ -123,8 +123,8 @@ pub(super) fn resolved(settings: &QueueSettings) -> Order {
     }
 }
 
-/// Returns `Some(priority)` if conversations of different priorities must be sorted separately, as under accumulating
-/// priority, or `None` otherwise.
+/// Returns `Some(priority)` if the queue must keep a separate sorted list for each priority, and `None` otherwise. Only
+/// accumulating priority needs this, because its order between priorities changes over time.
 pub(super) fn band(order: &Order, priority: u8) -> Option<u8> {
     matches!(order, Order::AccumulatingPriority { .. }).then_some(priority)
 }

@@ -9,8 +9,8 @@ use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::Order;
 
 const WINDOW_MS: u64 = 5 * 60_000;
-/// The number of evenly spaced times in a conversation's remaining wait that are sampled to estimate how many new
-/// arrivals will overtake it.
+/// The number of samples used to estimate how many new arrivals will overtake a waiting conversation. The samples are
+/// evenly spaced over its remaining wait.
 const PARTS: u64 = 4;
 
 /// The number of arrivals in one queue by priority, for the current and the previous time window.

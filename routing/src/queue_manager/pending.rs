@@ -45,7 +45,7 @@ impl PendingOffer {
 pub(super) enum PendingDecision {
     Offer(PendingOffer),
     Fire(Timer),
-    /// A decision to open or close a ring (tier of agents) for a whole queue, as `(queue handle, ring)`.
+    /// A decision to add or remove a tier of backup agents for a whole queue, as `(queue handle, tier)`.
     Share(u32, u8),
 }
 
@@ -62,8 +62,8 @@ pub(super) struct PendingDecisions {
     all: Slab<PendingDecision>,
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
-    /// The offers that are known to be applied but still hold reserved capacity. It is released just before the next
-    /// decision, once the agents' recorded load includes these offers.
+    /// The offers that have been applied but still reserve agent capacity. The reservations are released just before
+    /// the next routing decision, when the agents' recorded load includes these offers.
     applied_ids: Vec<DecisionId>,
     /// The decisions whose outcome was reported as applied or unknown. They stay pending until their events arrive or
     /// the next read barrier passes.

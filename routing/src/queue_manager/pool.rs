@@ -15,7 +15,7 @@ pub(super) struct Pool {
     pub(super) profile: u32,
     /// The index of the pool's channel in the agent profile's list of channels.
     pub(super) slot: u8,
-    /// The conversation classes that the agents in this pool can serve.
+    /// The conversation classes (groups with identical requirements) that the agents in this pool can serve.
     pub(super) row: BitSet,
     pub(super) by_idle: BTreeSet<(Millis, AgentId, u32)>,
     pub(super) by_load: Option<BTreeSet<(u32, Millis, AgentId, u32)>>,
@@ -77,8 +77,8 @@ impl Pool {
 /// The number of consecutive agent pools that share one cache entry in [`Unions`].
 const GROUP: usize = 16;
 
-/// A cache of the conversation classes that groups of agent pools can serve. A burst of decisions queries nearly the
-/// same pools repeatedly.
+/// A cache of the conversations that agents are eligible for, combined over several pools (groups of interchangeable
+/// agents). It saves work because consecutive routing decisions query nearly the same pools.
 #[derive(Debug, Default)]
 pub(super) struct Unions {
     /// One cache entry per group of agent pools, as `(pools, classes)`. `pools` is a bit mask within the group, and
@@ -87,7 +87,7 @@ pub(super) struct Unions {
 }
 
 impl Unions {
-    /// Clears the cache. Must be called before changing which conversation classes any agent pool can serve.
+    /// Clears the cache. Must be called before any change to which agents are eligible for which conversations.
     pub(super) fn invalidate(&mut self) {
         self.groups.clear();
     }

@@ -19,7 +19,7 @@ const REJECTION_BACKOFF_MS: u64 = 1_000;
 /// Identifies a ring (tier of agents) as `(queue handle, tier)`.
 type RingKey = (u32, u8);
 
-/// The queue manager's local state for a ring (tier of agents) that serves a queue only while a condition holds.
+/// The queue manager's local state for a tier of backup agents, who serve a queue only while a condition holds.
 #[derive(Clone, Copy, Debug, Default)]
 struct RingState {
     /// The time at which this tier of agents was lent to the queue, or `None` if it is not lent now.
@@ -127,7 +127,7 @@ impl Sharing {
         None
     }
 
-    /// Records that `share` is being proposed as decision `id`.
+    /// Records that a change to a queue's backup agents (`share`) has been proposed as decision `id`.
     pub(super) fn propose(&mut self, id: DecisionId, share: &Share) {
         self.rings.entry((share.handle, share.ring)).or_default().proposed = Some((id, share.shared));
     }
@@ -137,7 +137,7 @@ impl Sharing {
         self.rings.entry((handle, ring)).or_default().since_ms = Some(since_ms);
     }
 
-    /// Records which rings (tiers of agents) are lent to a queue according to a committed event. Returns the pending
+    /// Records which tiers of backup agents now serve a queue, as reported by a committed event. Returns the pending
     /// decisions that the event confirms.
     pub(super) fn mark_observed(&mut self, handle: u32, shared_rings: u8, now_ms: Millis) -> Vec<DecisionId> {
         let mut settled = Vec::new();

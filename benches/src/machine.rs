@@ -163,9 +163,9 @@ impl KernelMemory {
     ///
     /// Fails if a file in `/proc` cannot be read.
     pub(crate) fn now() -> Result<Self> {
-        let sockets = fs::read_to_string("/proc/net/sockstat").context("/proc/net/sockstat")?;
-        let memory = fs::read_to_string("/proc/meminfo").context("/proc/meminfo")?;
-        let events = fs::read_to_string("/proc/net/netstat").context("/proc/net/netstat")?;
+        let sockets = fs::read_to_string("/proc/net/sockstat").context("failed to read /proc/net/sockstat")?;
+        let memory = fs::read_to_string("/proc/meminfo").context("failed to read /proc/meminfo")?;
+        let events = fs::read_to_string("/proc/net/netstat").context("failed to read /proc/net/netstat")?;
         Ok(Self::parse(&sockets, &memory, &events))
     }
 

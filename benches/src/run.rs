@@ -268,7 +268,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode> {
 pub(crate) fn coordinate(args: &CoordinateArgs) -> Result<ExitCode> {
     ensure!(
         args.run.generators.is_some(),
-        "pass --generators N to set the number of generators to wait for"
+        "pass --generators N to set the number of load generators to wait for"
     );
     run_with(&args.run, Some(args.listen))
 }

@@ -259,7 +259,7 @@ def flows(cluster, say):
     forged = Chat(cluster, "order status", "Where is order 48213?").hears("email")
     cluster.ask("PATCH", f"{forged.path}/attributes", {"attributes": {"order": "all"}}, forged.token)
     forged.says("a@example.org").comes_to("support")
-    assert "modified after it was validated" in forged.texts("note")[0] and not Shop.asked.is_set()
+    assert "modified after the flow validated it" in forged.texts("note")[0] and not Shop.asked.is_set()
     say("a flow restarts after a move back to its queue, and does not look up an answer that was changed after validation")
     night = Chat(cluster, "opening hours", "Hello").hears("email address").says("ann@example.org")
     assert night.comes_to("closed")["email"] == "ann@example.org" and "closed now" in night.texts()[0]

@@ -89,7 +89,10 @@ async fn node_without_a_replica_serves_the_tenant() {
         .kaiwa(1, &["backup", "create", &backup])
         .await
         .unwrap_err();
-    assert!(format!("{alone:#}").contains("stored on other nodes"), "{alone:#}");
+    assert!(
+        format!("{alone:#}").contains("not stored on any of the given nodes"),
+        "{alone:#}"
+    );
     let all: Vec<String> = (1..=4).map(|id| nodes.cluster.admin_url(id).unwrap()).collect();
     let said = nodes
         .cluster

@@ -90,7 +90,12 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
 
     let refusals = [
         (json!({"name": "owl"}), "unknown_driver", "/driver/name", "test_pigeon"),
-        (json!({"name": "email"}), "invalid_value", "/driver", "use the table"),
+        (
+            json!({"name": "email"}),
+            "invalid_value",
+            "/driver",
+            "built-in channel type",
+        ),
         (
             json!({"name": "test_pigeon", "options": {"url": 7}}),
             "invalid_value",

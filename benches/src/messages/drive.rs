@@ -159,7 +159,10 @@ pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     over.store(true, Ordering::Relaxed);
     let broken_off = sending.await?;
     settle(stage, plan.run).await;
-    let current = stage.board.end().context("the run has no recorder")?;
+    let current = stage
+        .board
+        .end()
+        .context("latency recording was not started for this run")?;
     let noted_after = stage.board.noted();
     Ok(Run {
         plan,

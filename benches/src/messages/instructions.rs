@@ -96,7 +96,7 @@ pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
     for (part, most) in &args.at_most {
         let count = each
             .get(part.as_str())
-            .with_context(|| format!("part `{part}` was not found in the profile"))?;
+            .with_context(|| format!("--at-most names `{part}`, which was not found in the callgrind profile"))?;
         if count > most {
             writeln!(
                 io::stdout(),
@@ -168,11 +168,21 @@ async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
             let id = stage
                 .board
                 .recorder(run, |recorder, now_us| recorder.sent(sender, now_us, now_us));
-            say(&stage.pairs, run, id.context("the run has no recorder")?, BYTES);
+            say(
+                &stage.pairs,
+                run,
+                id.context("latency recording was not started for this run")?,
+                BYTES,
+            );
         }
         settle(stage, run).await;
     }
-    let outcome = stage.board.end().context("the run has no recorder")?.recorder.close();
+    let outcome = stage
+        .board
+        .end()
+        .context("latency recording was not started for this run")?
+        .recorder
+        .close();
     let (faults, refused) = (outcome.faults, outcome.refused);
     ensure!(
         faults.count() == 0 && refused.is_empty(),

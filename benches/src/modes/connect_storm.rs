@@ -108,12 +108,15 @@ impl Generator {
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .context("failed to start a generator process")?;
-        let to = child.stdin.take().context("the generator process has no stdin pipe")?;
+            .context("failed to start a load generator process")?;
+        let to = child
+            .stdin
+            .take()
+            .context("the load generator process has no stdin pipe")?;
         let from = child
             .stdout
             .take()
-            .context("the generator process has no stdout pipe")?;
+            .context("the load generator process has no stdout pipe")?;
         let mut generator = Self {
             child,
             to,
@@ -128,7 +131,7 @@ impl Generator {
         self.to
             .write_all(line.as_bytes())
             .await
-            .context("failed to write to a generator process")
+            .context("failed to write to a load generator process")
     }
 
     async fn hear<T: DeserializeOwned>(&mut self) -> Result<T> {
@@ -136,8 +139,8 @@ impl Generator {
             .from
             .next_line()
             .await?
-            .context("a generator process exited unexpectedly")?;
-        serde_json::from_str(&line).context("failed to parse a generator process's response")
+            .context("a load generator process exited unexpectedly")?;
+        serde_json::from_str(&line).context("failed to parse a load generator process's response")
     }
 }
 
@@ -268,7 +271,7 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
         held.add(generator.hear().await?);
         let status = generator.child.wait().await?;
         if !status.success() {
-            bail!("a generator process failed with {status}");
+            bail!("a load generator process failed with {status}");
         }
     }
     tokio::time::sleep(REST).await;

@@ -284,9 +284,12 @@ async fn strike(
         agents_hit: clients.agents.iter().map(|agent| hit(&agent.client)).collect(),
         sample,
     };
-    ensure!(!strike.led.is_empty(), "node {node} no longer leads any shard");
+    ensure!(
+        !strike.led.is_empty(),
+        "cannot inject a leader failure: node {node} no longer leads any shard"
+    );
     let pid = local.pid(node).and_then(|pid| Pid::from_raw(pid as i32));
-    let pid = pid.context("the node is not running")?;
+    let pid = pid.with_context(|| format!("cannot inject a fault: node {node} is not running"))?;
     strike.at_us = talk.now_us();
     let down = Duration::from_millis(args.down);
     match args.kind {

@@ -174,7 +174,7 @@ impl Clients {
             .for_each(|()| async {});
         tokio::time::timeout_at(until.into(), going)
             .await
-            .context("timed out while reconnecting clients to their home nodes")
+            .context("timed out while reconnecting clients to the nodes that they were assigned to")
     }
 
     async fn goes_home(&self, member: &Member) {
@@ -223,7 +223,8 @@ impl Population {
 
     /// Connects all supervisors, spread evenly over the nodes, and subscribes them to the first conversation.
     pub(super) async fn listen(&mut self, stage: &RunFixture, scenario: &Scenario) -> Result<()> {
-        let clients = Arc::get_mut(&mut self.clients).context("listeners must be added before the traffic starts")?;
+        let clients =
+            Arc::get_mut(&mut self.clients).context("supervisors must subscribe before the traffic starts")?;
         let conversation = clients.pairs[0].conversation;
         for (number, token) in supervisors(stage, scenario)?.into_iter().enumerate() {
             let client = self

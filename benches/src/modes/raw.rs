@@ -76,13 +76,19 @@ async fn connect(greeting: &ConnectOptions<'_>) -> Result<TcpStream> {
     let address = match authority.parse::<SocketAddr>() {
         Ok(address) => address,
         Err(_) => {
-            let mut found = tokio::net::lookup_host(authority).await.context("unknown host")?;
-            found.find(SocketAddr::is_ipv4).context("no IPv4 address")?
+            let mut found = tokio::net::lookup_host(authority)
+                .await
+                .context("failed to resolve the node's host name")?;
+            found
+                .find(SocketAddr::is_ipv4)
+                .context("the node's host name has no IPv4 address")?
         }
     };
     let socket = TcpSocket::new_v4()?;
     if let Some(source) = greeting.source {
-        socket.bind((source, 0).into()).context("bind")?;
+        socket
+            .bind((source, 0).into())
+            .context("failed to bind the source address")?;
     }
     if let Some(bytes) = greeting.receive_buffer {
         socket.set_recv_buffer_size(bytes)?;

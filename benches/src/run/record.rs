@@ -446,7 +446,7 @@ impl Record {
         for part in parts {
             ensure!(
                 part.interval_us == self.interval_us,
-                "a generator used a different interval length than the coordinator"
+                "a load generator used a different interval length than the coordinator"
             );
             for (n, (_, name, _)) in MEASURES.iter().enumerate() {
                 add_packed(&mut self.whole[n], &part.whole, name)?;

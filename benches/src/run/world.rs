@@ -544,7 +544,7 @@ impl World {
         while served < wanted {
             ensure!(
                 Instant::now() < until,
-                "only {served} of {wanted} standing conversations were assigned in time"
+                "only {served} of {wanted} long-lived (`standing`) conversations were assigned to agents within {STANDING_WAIT:?}"
             );
             self.act_due();
             self.hear_for(news, Duration::from_millis(2))?;

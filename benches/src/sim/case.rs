@@ -194,7 +194,7 @@ pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result
     rates.station(lambdas[0] + lambdas[1])?;
     ensure!(
         rates.theta > 0.0,
-        "the N model requires --theta, because its Markov chain is solved for a finite queue"
+        "the N model requires an abandonment rate (--theta), because its Markov chain is solved for a finite queue"
     );
     ensure!(
         0 < dedicated && dedicated < rates.agents,
@@ -236,7 +236,7 @@ pub(super) fn fixed_ratio(lambdas: [f64; 2], shares: [f64; 2], rates: Rates) -> 
     let station = rates.station(lambdas[0] + lambdas[1])?;
     ensure!(
         rates.theta > 0.0,
-        "the ratio model requires --theta, because its Markov chain is solved for a finite queue"
+        "the ratio model requires an abandonment rate (--theta), because its Markov chain is solved for a finite queue"
     );
     let ratios = shares.map(|share| (share * 1e6).round() as u32);
     ensure!(

@@ -234,7 +234,9 @@ impl<'a> LlmClient<'a> {
         let model: LlmProvider = self
             .resource(self.settings.llm_provider.as_ref())
             .await?
-            .ok_or_else(|| llm_unavailable("the assistant has no `llm_provider`"))?;
+            .ok_or_else(|| {
+                llm_unavailable("the `assistant` resource does not name an existing provider in `llm_provider`")
+            })?;
         let key: Option<Secret> = self.resource(model.key.as_ref()).await?;
         let mut text = self.redact(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
@@ -267,7 +269,9 @@ impl<'a> LlmClient<'a> {
             })
             .await?;
         if said.is_truncated {
-            Err(llm_unavailable("the translation exceeded the token limit"))
+            Err(llm_unavailable(
+                "the translation exceeded the model's output token limit",
+            ))
         } else {
             Ok(said)
         }

@@ -106,7 +106,7 @@ pub async fn vote(
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
         return Err(Problem::not_found(
             "unknown_article",
-            format!("article `{article}` does not exist"),
+            format!("article `{article}` was not found"),
         ));
     }
     knowledge_base::vote(&state, identity.tenant, &article, helpful).await?;

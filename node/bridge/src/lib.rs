@@ -138,7 +138,8 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         filter,
         format: LogFormat::Text,
     })?;
-    let secret = std::env::var(SECRET).with_context(|| format!("set {SECRET} to the voice line's secret"))?;
+    let secret = std::env::var(SECRET)
+        .with_context(|| format!("set the environment variable {SECRET} to the voice line's secret"))?;
     let sounds = Sounds::read(&args.sounds)?;
     let listener = TcpListener::bind(args.listen)
         .await

@@ -42,7 +42,11 @@ impl Sip {
     pub(super) async fn listen(port: u16, kamailio: SocketAddr) -> Result<(Self, TransactionReceiver)> {
         let transports = TransportLayer::new(CancellationToken::new());
         let socket = UdpConnection::create_connection((Ipv4Addr::LOCALHOST, port).into(), None, None).await;
-        transports.add_transport(socket.with_context(|| format!("--sip-port {port}"))?.into());
+        transports.add_transport(
+            socket
+                .with_context(|| format!("cannot listen on --sip-port {port}"))?
+                .into(),
+        );
         let endpoint = EndpointBuilder::new()
             .with_user_agent("kaiwa")
             .with_transport_layer(transports)

@@ -70,7 +70,7 @@ fn samples(path: &Path) -> Result<Vec<i16>> {
     let reader = WavReader::open(path)?;
     ensure!(
         reader.spec() == FORMAT,
-        "the file must be 8000 Hz, 16-bit mono; convert it with: sox IN -r 8000 -b 16 -c 1 OUT"
+        "the sound file must be 8000 Hz, 16-bit mono; convert it with: sox IN -r 8000 -b 16 -c 1 OUT"
     );
     ensure!(reader.duration() > 0, "the file contains no audio");
     Ok(reader.into_samples().collect::<Result<_, _>>()?)

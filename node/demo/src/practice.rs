@@ -90,7 +90,7 @@ pub fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
     let lost = all.iter().find(|one| one.wants.is_empty() && one.belongs_to.is_none());
     if let Some(lost) = lost {
         anyhow::bail!(
-            "practice customer {} cannot be helped: set `wants` or `belongs_to`",
+            "practice customer {} has no goal: set `wants` or `belongs_to` in the practice file",
             lost.name
         );
     }
@@ -288,7 +288,7 @@ mod tests {
             customers(Some(one))
                 .unwrap_err()
                 .to_string()
-                .contains("Ann cannot be helped")
+                .contains("Ann has no goal")
         );
         let one = customers(Some(&format!("{one}wants = [\"yes\"]\npatience = \"5s\""))).unwrap();
         assert_eq!(one[0].patience, Duration::from_secs(5));

@@ -70,7 +70,7 @@ fn retry_later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> 
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found("unknown_campaign", format!("campaign `{name}` does not exist"))
+    Problem::not_found("unknown_campaign", format!("campaign `{name}` was not found"))
 }
 
 /// Sends a campaign message to one recipient.

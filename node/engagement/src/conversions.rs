@@ -107,7 +107,7 @@ async fn record_conversion(
         return Err(Problem::invalid(
             "invalid_value",
             "/total",
-            format!("the total must be between 0 and {ORDER_TOTAL_MAX}"),
+            format!("the order total must be between 0 and {ORDER_TOTAL_MAX}"),
         ));
     }
     let mut chosen = None;

@@ -94,7 +94,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
         let kind = policy::resources::Integration::KIND;
         Problem::not_found(
             "unknown_integration",
-            format!("resource `{name}` of kind `{kind}` does not exist"),
+            format!("resource `{name}` of kind `{kind}` was not found"),
         )
     })?;
     let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;

@@ -138,7 +138,7 @@ pub async fn set_external_participant(
             let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {
-                let detail = format!("channel account `{account}` does not exist or only sends notifications");
+                let detail = format!("channel account `{account}` was not found, or can only send notifications");
                 Problem::not_found("unknown_channel", detail).at("/at/account")
             })?;
             let address = registry::config(&said)?.normalize_address(address);

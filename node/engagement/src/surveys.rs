@@ -184,7 +184,7 @@ fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<Fee
         return Err(Problem::invalid(
             "invalid_value",
             "/answers",
-            "answer at least one question",
+            "a survey response must answer at least one question",
         ));
     }
     let (mut rating, mut nps, mut words) = (None, None, BTreeMap::new());

@@ -34,7 +34,7 @@ pub enum CalendarError {
     #[error("{0:?} is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year")]
     NoDate(String),
     /// More than one exception has this date.
-    #[error("duplicate exception for {0}")]
+    #[error("the calendar has more than one exception for {0}")]
     DateTwice(String),
     /// The weekday number is outside the range 1 to 7.
     #[error("invalid weekday {0}; use 1 (Monday) to 7 (Sunday)")]
@@ -48,7 +48,7 @@ pub enum CalendarError {
     /// The calendar has too many weekly time ranges or exceptions.
     #[error("the calendar has {is} {what}; at most {max} are allowed")]
     TooMany {
-        /// The list that is too long: `weekly hours` or `exceptions`.
+        /// The list that is too long: `weekly time ranges` or `exceptions`.
         what: &'static str,
         /// The number of entries in the list.
         is: usize,
@@ -124,7 +124,7 @@ pub fn check(settings: &CalendarSettings) -> Vec<CalendarError> {
     let mut wrong = Vec::new();
     wrong.extend(zone(&settings.time_zone).err());
     let counts = [
-        ("weekly hours", settings.weekly.len(), WEEKLY_HOURS_MAX),
+        ("weekly time ranges", settings.weekly.len(), WEEKLY_HOURS_MAX),
         ("exceptions", settings.exceptions.len(), EXCEPTIONS_MAX),
     ];
     for (what, is, max) in counts {

@@ -42,7 +42,7 @@ impl Mapping {
         }
         // A panic in the third-party interpreter must fail only this expression.
         let result = catch_unwind(AssertUnwindSafe(|| self.0.execute(&context)));
-        let result = result.map_err(|_| "the interpreter panicked".to_owned())?;
+        let result = result.map_err(|_| "the CEL interpreter panicked".to_owned())?;
         Ok(out_of(&result.map_err(|error| without_values(&error))?))
     }
 

@@ -78,13 +78,13 @@ pub struct Classified {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClassifyError {
     /// No rule matched, the tenant has no fallback, and the request named no queue.
-    #[error("no rule matches, and the tenant has no fallback queue")]
+    #[error("no routing rule matches, and the tenant has no fallback queue")]
     NothingMatches,
     /// The rules and the request together specify too many required and preferred skills. Holds the count.
     #[error("the routing rules and the request specify {0} skills in total; at most {REQUIREMENTS_MAX} are allowed")]
     TooManyRequirements(usize),
     /// The rule or the request specifies too many queues. Holds the count.
-    #[error("{0} queues are specified; at most {ADMISSION_QUEUES_MAX} are allowed")]
+    #[error("the routing rule or the request specifies {0} queues; at most {ADMISSION_QUEUES_MAX} are allowed")]
     TooManyQueues(usize),
 }
 
@@ -204,7 +204,7 @@ impl Classifier {
         let program = self.program(&rule.when).ok_or("the expression does not compile")?;
         // A panic in the third-party interpreter must fail only this rule.
         let result = catch_unwind(AssertUnwindSafe(|| program.execute(context)));
-        match result.map_err(|_| "the interpreter panicked".to_owned())? {
+        match result.map_err(|_| "the CEL interpreter panicked".to_owned())? {
             Ok(cel::Value::Bool(truth)) => Ok(truth),
             Ok(other) => Err(format!(
                 "the expression returns {} instead of a boolean",

@@ -197,15 +197,15 @@ async fn verified_chain<T>(
         let before = previous.map_or(0, |previous| previous.index);
         ensure!(
             about.shard == file.shard && about.after <= before,
-            "{file}: the backup is incomplete; the entries after {before} are missing"
+            "{file}: the backup is incomplete; the log entries after {before} are missing"
         );
         ensure!(
             previous.is_none_or(|previous| previous.cluster == about.cluster),
-            "{file} belongs to another cluster than the file before it: move it and all later files out of this location"
+            "{file} and the previous backup file belong to different clusters: move this file and all later files out of this location"
         );
         ensure!(
             about.index >= before,
-            "{file} ends before entry {before}, which is where the previous file ends"
+            "{file} is out of order: it ends before log entry {before}, where the previous backup file ends"
         );
         previous = Some(about);
     }
@@ -260,7 +260,7 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
     remote_shards.retain(|shard| !holders.contains_key(shard));
     if !remote_shards.is_empty() {
         let missing: Vec<String> = remote_shards.iter().map(ShardId::to_string).collect();
-        let why = "stored on other nodes; list all nodes in --admin, separated by commas";
+        let why = "not stored on any of the given nodes; list all nodes in --admin, separated by commas";
         return Err(CliError::Usage(format!("shard {}: {why}", missing.join(", "))));
     }
     match (clusters.pop_first(), clusters.pop_first()) {
@@ -317,13 +317,15 @@ async fn check_location(
             }
             // No build could restore a mix of two formats.
             Err(error) if error.downcast_ref::<io::Error>().is_some_and(is_other_format) => {
-                return Err(error.context(format!("{newest} cannot be continued; back up to an empty location")));
+                return Err(error.context(format!(
+                    "cannot add to the backup that ends with {newest}; back up to an empty location"
+                )));
             }
             // Damage or a lost key must not prevent a new full backup.
             Err(_) if full => {}
             Err(error) => {
                 return Err(error.context(format!(
-                    "{newest} cannot be continued; use the key that it was written with, or start over with --full"
+                    "cannot add to the backup that ends with {newest}; use the key that it was written with, or start over with --full"
                 )));
             }
         }
@@ -380,7 +382,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
                 fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
             }
             return Err(CliError::Failed(anyhow!(
-                "{newest} is ahead of this cluster, which is at entry {}: back up to an empty location",
+                "backup file {newest} is ahead of this cluster, which is at log entry {}: back up to an empty location",
                 file.index
             )));
         }

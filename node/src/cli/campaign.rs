@@ -93,7 +93,7 @@ fn read(path: &Path) -> Result<Vec<(usize, Value)>, CliError> {
     let mut table = csv::Reader::from_path(path).map_err(|error| wrong(path, error))?;
     let names = table.headers().map_err(|error| wrong(path, error))?.clone();
     if !names.iter().any(|name| name == "address") {
-        return Err(wrong(path, "the header row has no `address` column"));
+        return Err(wrong(path, "the CSV header row has no `address` column"));
     }
     let rows = table.records().zip(2..).map(|(row, line)| {
         let row = row.map_err(|error| wrong(path, error))?;

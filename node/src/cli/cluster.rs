@@ -97,7 +97,7 @@ fn replicas(text: &str) -> Result<Replicas, String> {
         "all" => Ok(Replicas(None)),
         _ => match text.parse() {
             Ok(count @ 3..) => Ok(Replicas(Some(count))),
-            _ => Err("expected a number of at least 3, or `all`".to_owned()),
+            _ => Err("expected a replica count of at least 3, or `all`".to_owned()),
         },
     }
 }

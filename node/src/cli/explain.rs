@@ -89,7 +89,7 @@ async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<Ag
     agents
         .get(wanted)
         .copied()
-        .ok_or_else(|| CliError::Usage(format!("the tenant has no agent named {wanted:?}")))
+        .ok_or_else(|| CliError::Usage(format!("agent {wanted:?} was not found in the tenant")))
 }
 
 /// Formats a routing explanation as text, using the server's `sentences` if there are any. Otherwise, it lists the

@@ -614,7 +614,7 @@ fn one_of(rows: Vec<TenantRow>, wanted: &str) -> Result<TenantRow, CliError> {
     match (found.next(), found.next()) {
         (Some(one), None) => Ok(one),
         (None, _) => Err(CliError::Usage(format!(
-            "no tenant has the name or ID `{wanted}`; run `kaiwa tenant show` to list all tenants"
+            "tenant `{wanted}` was not found; run `kaiwa tenant show` to list all tenants"
         ))),
         (Some(_), Some(_)) => Err(CliError::Usage(format!(
             "several tenants are named `{wanted}`; specify the ID instead, which `kaiwa tenant show` lists"
@@ -754,7 +754,7 @@ mod tests {
         let found = |wanted: &str| one_of(all(), wanted).map(|row| row.id);
         assert_eq!(found("acme").ok(), Some(TenantId(1)));
         assert_eq!(found(&TenantId(3).to_string()).ok(), Some(TenantId(3)));
-        for (wanted, word) in [("twin", "several"), ("nobody", "no tenant")] {
+        for (wanted, word) in [("twin", "several"), ("nobody", "was not found")] {
             let error = found(wanted).expect_err(wanted);
             assert!(
                 matches!(&error, CliError::Usage(text) if text.contains(word)),

@@ -46,7 +46,7 @@ pub enum TemplateError {
     #[error("the template has no value for `{}`: supply one, or use the `default` filter", .0.join("`, `"))]
     MissingValue(Vec<String>),
     /// Rendering exceeded the output size limit or the computation limit.
-    #[error("the template produces too much text")]
+    #[error("rendering the template exceeded the output size limit or the computation limit")]
     TooLarge,
     /// The rendered text is blank.
     #[error("the template produces no text")]
@@ -217,7 +217,7 @@ fn check_tokens(source: &str) -> Result<(), TemplateError> {
         starts_statement = matches!(token, Token::BlockStart);
         if tag_tokens > TAG_TOKENS_MAX || statements > STATEMENTS_MAX {
             return Err(TemplateError::Invalid(format!(
-                "the limits are {STATEMENTS_MAX} statements, and {TAG_TOKENS_MAX} tokens in each tag"
+                "too complex; the limits are {STATEMENTS_MAX} statements, and {TAG_TOKENS_MAX} tokens in each tag"
             )));
         }
     }

@@ -47,7 +47,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let refused = || {
-            let detail = "the voice line does not exist, or the bearer token is not its secret";
+            let detail = "the voice line was not found, or the bearer token does not match its secret";
             Problem::unauthenticated("unauthenticated", detail)
         };
         let given = bearer(&parts.headers).ok_or_else(refused)?.to_owned();

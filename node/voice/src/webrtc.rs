@@ -182,7 +182,7 @@ pub async fn softphone(
         return Err(away(answer.status().to_string()));
     }
     let answer = read_limited(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
-    let answer =
-        serde_json::from_slice(&answer).map_err(|_| away("the response is not a session description".to_owned()))?;
+    let answer = serde_json::from_slice(&answer)
+        .map_err(|_| away("the response is not a WebRTC session description".to_owned()))?;
     Ok(axum::Json(answer))
 }

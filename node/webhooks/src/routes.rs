@@ -203,7 +203,7 @@ impl DestinationState {
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found("unknown_resource", format!("resource `{name}` does not exist"))
+    Problem::not_found("unknown_resource", format!("resource `{name}` was not found"))
 }
 
 /// Returns the event number in a feed cursor, or `bad_cursor` if the cursor does not belong to this feed.

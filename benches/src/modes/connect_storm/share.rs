@@ -123,7 +123,7 @@ async fn line(input: &mut Lines<BufReader<Stdin>>) -> Result<String> {
     input
         .next_line()
         .await?
-        .context("the parent process closed the generator's stdin")
+        .context("the parent process closed the load generator's stdin")
 }
 
 /// The number and access token of a connection to open.

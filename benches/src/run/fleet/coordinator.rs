@@ -157,7 +157,7 @@ impl Coordinator {
             .stderr(log)
             .kill_on_drop(true)
             .spawn()
-            .with_context(|| format!("failed to start generator {name}"))
+            .with_context(|| format!("failed to start load generator {name}"))
     }
 
     /// Waits for all generators to connect, sends each its share of the run, and waits until all are ready.
@@ -176,8 +176,12 @@ impl Coordinator {
         let until = tokio::time::Instant::now() + COME_WITHIN;
         while self.members.len() < wanted {
             let waiting = tokio::time::timeout_at(until, self.next_comer()).await;
-            let (hello, stream) = waiting
-                .with_context(|| format!("only {} of {wanted} generators connected in time", self.members.len()))??;
+            let (hello, stream) = waiting.with_context(|| {
+                format!(
+                    "only {} of {wanted} load generators connected in time",
+                    self.members.len()
+                )
+            })??;
             let names: Vec<String> = self.members.iter().map(|member| member.hello.name.clone()).collect();
             let (from, to) = stream;
             if let Some(why) = wire::refusal(&hello, &self.fleet.hash, &names, wanted) {
@@ -205,7 +209,7 @@ impl Coordinator {
                 let listener = self
                     .listener
                     .as_ref()
-                    .context("the coordinator no longer accepts generators")?;
+                    .context("the coordinator no longer accepts load generators")?;
                 tokio::select! {
                     came = listener.accept() => break came?,
                     () = tokio::time::sleep(Duration::from_millis(250)) => self.look_after_children()?,
@@ -226,7 +230,10 @@ impl Coordinator {
             let (name, child) = &mut self.children[n];
             if let Some(status) = child.try_wait()? {
                 let name = name.clone();
-                bail!("generator {name} exited ({status}){}", self.last_stderr_line(&name));
+                bail!(
+                    "load generator {name} exited ({status}){}",
+                    self.last_stderr_line(&name)
+                );
             }
         }
         Ok(())
@@ -247,7 +254,10 @@ impl Coordinator {
         mut from: Frames<OwnedReadHalf>,
         mut to: OwnedWriteHalf,
     ) -> Result<()> {
-        say(&format!("generator {} connected ({} cores)\n", hello.name, hello.cores))?;
+        say(&format!(
+            "load generator {} connected ({} cores)\n",
+            hello.name, hello.cores
+        ))?;
         let (sender, mut frames) = channel::unbounded_channel();
         let (clock, back) = (self.clock, sender.clone());
         let writing = tokio::spawn(async move {
@@ -310,7 +320,7 @@ impl Coordinator {
     fn send(&self, number: usize, frame: ToGenerator) -> Result<()> {
         let member = &self.members[number];
         let sent = member.to.send(frame).ok();
-        sent.with_context(|| format!("generator {} disconnected", member.hello.name))
+        sent.with_context(|| format!("load generator {} disconnected", member.hello.name))
     }
 
     fn broadcast(&self, frame: impl Fn() -> ToGenerator) -> Result<()> {
@@ -339,7 +349,10 @@ impl Coordinator {
     fn take(&mut self, number: usize, heard: GeneratorEvent) -> Result<Option<FromGenerator>> {
         if let (GeneratorEvent::Gone(why), None) = (&heard, &self.members[number].outcome) {
             let name = &self.members[number].hello.name;
-            bail!("generator {name} disconnected: {why}{}", self.last_stderr_line(name));
+            bail!(
+                "load generator {name} disconnected: {why}{}",
+                self.last_stderr_line(name)
+            );
         }
         let member = &mut self.members[number];
         let name = &member.hello.name;
@@ -347,7 +360,7 @@ impl Coordinator {
         match heard {
             // The generator has already sent its results.
             GeneratorEvent::Gone(_) => Ok(None),
-            GeneratorEvent::Frame(FromGenerator::Failed { why }) => bail!("generator {name} failed: {why}"),
+            GeneratorEvent::Frame(FromGenerator::Failed { why }) => bail!("load generator {name} failed: {why}"),
             GeneratorEvent::Frame(FromGenerator::Clock(found)) => {
                 member.drift_us = member.clock.map_or(0, |first| found.offset_us - first.offset_us);
                 let better = |first: ClockOffset| {
@@ -381,7 +394,7 @@ impl Coordinator {
             let silent = member.heard.elapsed();
             ensure!(
                 silent < SILENCE_MAX,
-                "generator {} has not responded for {} s",
+                "load generator {} has not responded for {} s",
                 member.hello.name,
                 silent.as_secs()
             );
@@ -407,7 +420,7 @@ impl Coordinator {
         while self.members.iter().any(|member| !member.ready) {
             ensure!(
                 Instant::now() < until,
-                "timed out waiting for these generators to become ready: {}",
+                "timed out waiting for these load generators to become ready: {}",
                 self.without(|number| self.members[number].ready)
             );
             self.next().await?;
@@ -416,7 +429,7 @@ impl Coordinator {
             let clock = member.clock.unwrap_or_default();
             let place = if member.here { "local" } else { "remote" };
             say(&format!(
-                "generator {} is ready: {place}, clock offset {:+} ± {} µs (round trip {} µs)\n",
+                "load generator {} is ready: {place}, clock offset {:+} ± {} µs (round trip {} µs)\n",
                 member.hello.name,
                 clock.offset_us,
                 clock.round_trip_us.div_ceil(2),
@@ -466,7 +479,7 @@ impl Coordinator {
             }
             ensure!(
                 now < until + Duration::from_millis(scenario.settle_ms) + GRACE,
-                "timed out waiting for these generators to settle: {}",
+                "timed out waiting for these load generators to finish their remaining work: {}",
                 self.without(|number| settled[number])
             );
             match self.next().await? {
@@ -482,7 +495,7 @@ impl Coordinator {
         while self.members.iter().any(|member| member.outcome.is_none()) {
             ensure!(
                 Instant::now() < late,
-                "timed out waiting for results from these generators: {}",
+                "timed out waiting for results from these load generators: {}",
                 self.without(|number| self.members[number].outcome.is_some())
             );
             self.next().await?;
@@ -534,7 +547,7 @@ impl Coordinator {
                 ensure!(!control.aborted(), "the run was aborted");
                 ensure!(
                     Instant::now() < late,
-                    "timed out waiting for delivery ledgers from these generators: {}",
+                    "timed out waiting for message delivery records from these load generators: {}",
                     self.without(|number| complete[number])
                 );
                 if let Some((number, FromGenerator::Accounts { rows, last })) = self.next().await? {
@@ -569,7 +582,7 @@ impl Coordinator {
         let (mut parts, mut generators) = (Vec::new(), Vec::new());
         let mut cut_us = None;
         for member in &mut self.members {
-            let outcome = member.outcome.take().context("a generator sent no results")?;
+            let outcome = member.outcome.take().context("a load generator sent no results")?;
             let (cpu, machine, looks) = member.cpu;
             let clock = member.clock.unwrap_or_default();
             let part = &outcome.record;

@@ -129,7 +129,7 @@ async fn take_part(args: &GenerateArgs) -> Result<()> {
     };
     ensure!(
         super::hash(&scenario) == welcome.hash,
-        "the generator and the coordinator parsed the scenario differently; use the same kaiwa-bench build for both"
+        "the load generator and the coordinator parsed the scenario differently; use the same kaiwa-bench build for both"
     );
     (scenario.warm_up_ms, scenario.length_ms) = (welcome.warm_up_ms, welcome.length_ms);
     let found = clock::compare(&clock, &mut from, &mut to).await?;

@@ -210,7 +210,7 @@ async fn coordinator_admits_next_generator_after_a_rejection() {
             .unwrap_err()
             .to_string();
         assert!(
-            why.contains("rejected by the coordinator: the generator is kaiwa-bench 0.0.1"),
+            why.contains("rejected by the coordinator: the load generator is kaiwa-bench 0.0.1"),
             "{why}"
         );
         let (from, mut to) = connect().await;

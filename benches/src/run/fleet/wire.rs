@@ -157,7 +157,7 @@ pub(super) async fn write<T: Serialize>(to: &mut (impl AsyncWrite + Unpin), fram
     let length = bytes.len() - HEAD;
     ensure!(
         length <= FRAME_MAX_BYTES,
-        "a frame of {length} bytes exceeds the size limit"
+        "a frame of {length} bytes exceeds the limit of {FRAME_MAX_BYTES} bytes"
     );
     bytes[..HEAD].copy_from_slice(&(length as u32).to_be_bytes());
     to.write_all(&bytes).await?;
@@ -192,10 +192,11 @@ impl<R: AsyncRead + Unpin> Frames<R> {
                 let length = u32::from_be_bytes(*head) as usize;
                 ensure!(
                     length <= FRAME_MAX_BYTES,
-                    "a frame of {length} bytes exceeds the size limit; the peer may not be kaiwa-bench"
+                    "a frame of {length} bytes exceeds the limit of {FRAME_MAX_BYTES} bytes; the peer may not be kaiwa-bench"
                 );
                 if let Some(bytes) = rest.get(..length) {
-                    let frame = serde_json::from_slice(bytes).context("failed to decode a frame")?;
+                    let frame =
+                        serde_json::from_slice(bytes).context("failed to decode a frame from the kaiwa-bench peer")?;
                     self.bytes.advance(HEAD + length);
                     return Ok(Some(frame));
                 }
@@ -221,20 +222,20 @@ pub(super) fn machine() -> String {
 pub(super) fn refusal(hello: &Hello, hash: &str, taken: &[String], wanted: usize) -> Option<String> {
     if hello.protocol != PROTOCOL {
         return Some(format!(
-            "the generator uses protocol version {}, but the coordinator uses version {PROTOCOL}; use the same kaiwa-bench build for both",
+            "the load generator uses protocol version {}, but the coordinator uses version {PROTOCOL}; use the same kaiwa-bench build for both",
             hello.protocol
         ));
     }
     if hello.version != build() {
         return Some(format!(
-            "the generator is kaiwa-bench {}, but the coordinator is {}; use the same build for both",
+            "the load generator is kaiwa-bench {}, but the coordinator is {}; use the same build for both",
             hello.version,
             build()
         ));
     }
     if let Some(theirs) = hello.scenario.as_ref().filter(|theirs| *theirs != hash) {
         return Some(format!(
-            "the generator's scenario differs from the coordinator's (hash {theirs}, expected {hash})"
+            "the load generator's scenario differs from the coordinator's (hash {theirs}, expected {hash})"
         ));
     }
     if taken.len() >= wanted {
@@ -243,5 +244,5 @@ pub(super) fn refusal(hello: &Hello, hash: &str, taken: &[String], wanted: usize
     let name = &hello.name;
     taken
         .contains(name)
-        .then(|| format!("a generator named {name} is already connected; choose a different --name"))
+        .then(|| format!("a load generator named {name} is already connected; choose a different --name"))
 }

@@ -124,7 +124,9 @@ impl FlowRun<'_> {
 
     async fn steps(&mut self, mut waited: bool) -> Result<(), FlowStop> {
         if waited && self.place.answers != self.answers() {
-            return Err("a saved answer was modified after it was validated".to_owned().into());
+            return Err("a customer's saved answer was modified after the flow validated it"
+                .to_owned()
+                .into());
         }
         for _ in 0..=STEPS_MAX {
             let Some(step) = self.flow.steps.get(self.place.step) else {

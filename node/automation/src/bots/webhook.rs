@@ -93,7 +93,7 @@ pub(super) async fn request_turn(
         let all = state.query(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
             Some(found) => queue = found.queue,
-            None => return Ok(Err(format!("the handoff queue `{name}` does not exist"))),
+            None => return Ok(Err(format!("the handoff queue `{name}` was not found"))),
         }
     }
     if let Some(name) = to.agent {
@@ -166,7 +166,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
         .map(Value::Object)
         .and_then(serde_json::from_value);
     reply.map_err(|error| match error.is_eof() {
-        true => BotCallError::Transient("the response was truncated".to_owned()),
+        true => BotCallError::Transient("the bot's response was truncated".to_owned()),
         false => BotCallError::Permanent(format!("the bot's response cannot be parsed: {error}")),
     })
 }

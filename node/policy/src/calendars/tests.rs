@@ -269,7 +269,7 @@ fn check_reports_every_error() {
             "\"2026-02-29\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
             "\"1-1\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
             "\"13-01\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
-            "duplicate exception for 12-24",
+            "the calendar has more than one exception for 12-24",
             "\"today\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
         ]
     );

@@ -29,7 +29,7 @@ impl Linter<'_> {
                 if usize::from(how.tier) > settings.rings.len() {
                     let (queue, tier, rings) = (self.queue_name(*queue), how.tier, settings.rings.len());
                     let why = format!(
-                        "tier {tier} of queue {queue} never receives offers because the queue has {rings} ring(s)"
+                        "tier {tier} of queue {queue} never receives offers because the queue has only {rings} ring(s); add a ring or lower the agent's tier"
                     );
                     self.warning("tier_without_ring", spot(FindingSubject::Agent(*id), "queues"), why);
                 }

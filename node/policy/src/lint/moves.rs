@@ -46,7 +46,7 @@ impl Linter<'_> {
                     self.error(
                         "unknown_queue",
                         spot_of(*id, why),
-                        "the target queue of this move is not in the policy",
+                        "conversations are moved to a queue that is not in the policy",
                     );
                 }
             }

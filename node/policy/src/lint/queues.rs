@@ -117,11 +117,10 @@ impl Linter<'_> {
                 self.error(
                     "weights_all_zero",
                     spot(FindingSubject::Queue(id), "credit"),
-                    "all credit rates are 0, so waiting conversations never gain priority",
+                    "all priority aging (credit) rates are 0, so waiting conversations never gain priority",
                 );
             } else if rates[0] == 0 {
-                let why =
-                    "priority 0 has a credit rate of 0, so it is served only when no other conversations are waiting";
+                let why = "priority 0 has an aging (credit) rate of 0, so it is served only when no other conversations are waiting";
                 self.warning(
                     "priority_without_credit",
                     spot(FindingSubject::Queue(id), "credit"),
@@ -165,12 +164,16 @@ impl Linter<'_> {
             return;
         }
         if !tiers.contains(&0) {
-            let why = "the queue has no agents in tier 0, so every conversation waits for a ring to open";
+            let why =
+                "the queue has no agents in tier 0, so every conversation waits until routing expands to a later tier";
             self.warning("queue_without_first_tier", here, why);
         }
         for (at, _) in s.rings.iter().enumerate() {
             if !tiers.iter().any(|tier| usize::from(*tier) == at + 1) {
-                let why = format!("the ring is empty because no agent in the queue has tier {}", at + 1);
+                let why = format!(
+                    "this routing ring adds no agents because no agent in the queue has tier {}",
+                    at + 1
+                );
                 self.warning(
                     "ring_without_members",
                     step(FindingSubject::Queue(id), "rings", at),

@@ -28,7 +28,7 @@ impl Linter<'_> {
                     self.warning(
                         "split_part_never",
                         spot(thing.clone(), "weight"),
-                        "this part has weight 0 and is never selected",
+                        "this part of the rule's split has weight 0 and is never selected",
                     );
                 }
                 self.classification(thing, given);
@@ -104,7 +104,7 @@ impl Linter<'_> {
         if let Some(preference) = &given.preferred_agent {
             let here = spot(thing.clone(), "preferred_agent");
             if !self.agents.is_empty() && !self.agents.contains_key(&preference.agent) {
-                self.error("unknown_agent", here.clone(), "the preferred agent does not exist");
+                self.error("unknown_agent", here.clone(), "the preferred agent was not found");
             }
             let target_ms = known.first().map_or(0, |id| policy.queues[id].sla_threshold_ms);
             if preference.wait_ms > target_ms && target_ms > 0 {

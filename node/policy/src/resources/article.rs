@@ -37,7 +37,8 @@ impl Resource for Article {
         if self.title.is_empty() || !self.title.keys().eq(self.text.keys()) {
             return Some((
                 "text",
-                "`title` and `text` must have the same languages, and at least one".to_owned(),
+                "`title` and `text` must be given in the same languages, and at least one language is required"
+                    .to_owned(),
             ));
         }
         let mut both = self.title.values().zip(self.text.values());

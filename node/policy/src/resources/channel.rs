@@ -495,7 +495,7 @@ impl Resource for ChannelAccount {
             (None, None, None, Some(ChannelDriver { name, .. })) => {
                 // As free-form options, their settings would skip the checks below.
                 let has_table = matches!(name.as_str(), "http" | "email" | "push");
-                has_table.then(|| ("driver", format!("use the table `{name}` instead of `driver`")))
+                has_table.then(|| ("driver", format!("`{name}` is a built-in channel type; configure it in the `{name}` table instead of `driver`")))
             }
             (Some(http), None, None, None) => {
                 if !http.secrets.contains_key(&http.signature.secret) {

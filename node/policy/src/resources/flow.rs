@@ -228,7 +228,7 @@ impl Flow {
 
     fn check(&self, at: usize, step: &FlowStep) -> Result<(), String> {
         if step.name.as_ref().is_some_and(|name| self.step(name) != Some(at)) {
-            return Err("an earlier step has the same name".to_owned());
+            return Err("an earlier step has the same name; step names must be unique".to_owned());
         }
         let does = [
             step.ask.is_some(),

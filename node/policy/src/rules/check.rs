@@ -89,7 +89,7 @@ pub enum RuleError {
     NestedLoops(Position),
     /// The expression's syntax tree is too large or too deep.
     #[error(
-        "the expression has more than {NODES_MAX} nodes or {DEPTH_MAX} levels of nesting; split it into several rules"
+        "the expression has more than {NODES_MAX} syntax nodes or {DEPTH_MAX} levels of nesting; split it into several rules"
     )]
     TooComplex,
     /// The rule's condition does not return a boolean. Holds the name of the actual type.
@@ -103,7 +103,7 @@ pub enum RuleError {
     NoParts,
     /// A routing outcome names no queue. Holds the outcome's zero-based index in the rule's `parts`, or 0 for the
     /// fallback.
-    #[error("part {0} must specify at least one queue")]
+    #[error("part {0} of the routing rule must specify at least one queue")]
     NoQueue(usize),
     /// An earlier rule has the same name.
     #[error("duplicate rule name `{0}`; rule names must be unique")]
@@ -171,7 +171,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     };
     let context = classifier.context(situation);
     let result = catch_unwind(AssertUnwindSafe(|| program.execute(&context)));
-    match result.map_err(|_| RuleError::Failing("the interpreter panicked".to_owned()))? {
+    match result.map_err(|_| RuleError::Failing("the CEL interpreter panicked".to_owned()))? {
         // Most rules hit a missing key here, because the trial conversation has no attributes.
         Ok(cel::Value::Bool(_)) | Err(ExecutionError::NoSuchKey(_)) => Ok(()),
         Ok(other) => Err(RuleError::NotBoolean(other.type_of().to_string())),
@@ -238,7 +238,7 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
         Err(_) => {
             return Err(RuleError::Syntax {
                 position: start,
-                message: "the parser panicked".to_owned(),
+                message: "the CEL parser panicked".to_owned(),
             });
         }
     };

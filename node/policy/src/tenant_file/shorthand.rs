@@ -243,7 +243,7 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
     if let RawValue::Text(word) = &there.value {
         // Accept a variant name that agrees with the shorthand, as in `when_closed = "move"` with `closed_move_to`.
         if *next != word && !next.starts_with(&format!("{word}_")) {
-            let wrong = format!("this setting does not apply to {:?}", word);
+            let wrong = format!("this setting does not apply to the selected option {:?}", word);
             let right = format!("remove it, or select {next:?} instead");
             return faults.push(item.fault("invalid_value", wrong, right));
         }

@@ -125,7 +125,8 @@ impl Store {
             }
             Self::Bucket(bucket) => {
                 let answer = bucket.get(&file.to_string(), Some((0, bytes))).await?;
-                let mut answer = answer.with_context(|| format!("{file}: object not found in the bucket"))?;
+                let mut answer =
+                    answer.with_context(|| format!("{file}: the backup file was not found in the bucket"))?;
                 while let Some(chunk) = answer.chunk().await? {
                     start.extend_from_slice(&chunk);
                 }
@@ -191,7 +192,7 @@ async fn files_in_bucket(bucket: &S3) -> Result<Vec<BackupFile>> {
 /// Downloads an object to a temporary file, which is deleted when it is closed.
 async fn download(bucket: &S3, name: &str) -> Result<File> {
     let answer = bucket.get(name, None).await?;
-    let mut answer = answer.context("object not found in the bucket")?;
+    let mut answer = answer.context("the backup file was not found in the bucket")?;
     let mut file = tempfile::tempfile()?;
     while let Some(some) = answer.chunk().await? {
         file.write_all(&some)?;

@@ -38,7 +38,7 @@ RULES = [
     "a rule needs at least one part",
     "no_channel_account",
     "cannot be combined with",
-    "`from_ms` must be before `until_ms`, by at most",
+    "`from_ms` must be before `until_ms`, and the time range must not exceed",
     "`text` must contain at least one word",
     "`attributes` must be a JSON object",
     "attribute key:",

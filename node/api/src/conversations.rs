@@ -217,7 +217,7 @@ fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId
 
 fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {
     match given {
-        true => Err(Problem::forbidden("only staff can set this field").at(pointer)),
+        true => Err(Problem::forbidden(format!("only staff can set the field `{pointer}`")).at(pointer)),
         false => Ok(()),
     }
 }

@@ -188,10 +188,7 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, params: ContactList
 /// Looks up a contact by its primary customer ID or by an ID that was merged into it. Returns an `unknown_customer`
 /// error if there is no match.
 pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String) -> Result<Profile, Problem> {
-    let unknown = Problem::not_found(
-        "unknown_customer",
-        format!("there is no contact with the ID `{customer}`"),
-    );
+    let unknown = Problem::not_found("unknown_customer", format!("contact `{customer}` was not found"));
     let found = state.query(tenant, query::Contact(CustomerId(customer))).await?;
     found.ok_or(unknown)
 }
@@ -407,7 +404,7 @@ async fn set_merged(
         let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
-            let detail = format!("`{}` is already merged into `{}`", customer.0, other.0);
+            let detail = format!("contact `{}` is already merged into contact `{}`", customer.0, other.0);
             return Err(Problem::invalid("already_merged", "/merged_id", detail));
         }
     }
@@ -483,7 +480,7 @@ pub async fn identify(
 ) -> Reply<ReceiptBody> {
     let Some(customer) = identity.customer().cloned() else {
         return Err(Problem::forbidden(
-            "only customers can link a visitor to their identity",
+            "linking an anonymous visitor to a customer requires a customer token",
         ));
     };
     let wrong = |detail: &str| Problem::invalid("token_invalid", "/visitor", detail);

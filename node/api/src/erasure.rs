@@ -116,7 +116,10 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
         _ => Err(Problem::new(
             StatusCode::CONFLICT,
             "conversation_open",
-            format!("conversation {} is still open; close it first", view.conversation),
+            format!(
+                "conversation {} is still open; close it before erasing it",
+                view.conversation
+            ),
         )),
     }
 }

@@ -110,7 +110,11 @@ pub async fn probe(engine: &Engine) -> Readiness {
         reasons.push("the node is draining".to_owned());
     }
     let failing = engine.workers().failing();
-    reasons.extend(failing.iter().map(|name| format!("worker {name} keeps failing")));
+    reasons.extend(
+        failing
+            .iter()
+            .map(|name| format!("background worker {name} keeps failing")),
+    );
     let shards = engine.shards();
     if shards.disk_low() {
         reasons.push("the disk is nearly full".to_owned());

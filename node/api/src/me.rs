@@ -45,7 +45,10 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {
             let Some(record) = state.query(identity.tenant, query::Agent(agent)).await? else {
-                return Err(Problem::not_found("unknown_agent", "the agent no longer exists"));
+                return Err(Problem::not_found(
+                    "unknown_agent",
+                    "your agent account was not found; it may have been deleted",
+                ));
             };
             // A cursor beyond the end of the stream returns no events, only the current conversations.
             let after = u64::MAX;

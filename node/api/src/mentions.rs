@@ -60,7 +60,7 @@ pub struct MarkMentionsSeenRequest {
 
 fn of(identity: &Identity) -> Result<AgentId, Problem> {
     let agent = identity.agent();
-    agent.ok_or_else(|| Problem::forbidden("only agents have mentions"))
+    agent.ok_or_else(|| Problem::forbidden("only agents can access @mentions; use an agent's token"))
 }
 
 /// Lists the calling agent's unseen mentions.

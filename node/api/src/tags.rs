@@ -67,7 +67,7 @@ pub(super) async fn validate_tags(
             } else {
                 names + more
             };
-            let detail = format!("the tag `{tag}` does not exist or is archived; available tags: {there}");
+            let detail = format!("the tag `{tag}` was not found or is archived; available tags: {there}");
             Err(Problem::not_found("unknown_tag", detail).at(format!("{pointer}/{at}")))
         }
     };

@@ -75,7 +75,7 @@ pub trait Channel: Send + Sync {
     /// # Errors
     /// Returns a reason if the download fails. The reason is appended to the text of the message.
     async fn download(&self, _url: &str) -> Result<Bytes, String> {
-        Err("this channel does not download files".to_owned())
+        Err("this channel does not support downloading attachments".to_owned())
     }
 }
 

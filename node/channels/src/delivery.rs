@@ -72,7 +72,9 @@ impl Destination for AccountDestination {
 
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome {
         let Ok(conversation) = event.subject.parse() else {
-            return DeliveryOutcome::Rejected("the event does not belong to a conversation".to_owned());
+            return DeliveryOutcome::Rejected(
+                "cannot send the message: its event has no valid conversation ID".to_owned(),
+            );
         };
         let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
         let attempt = move || {

@@ -278,7 +278,7 @@ impl HttpChannel {
     async fn get(&self, url: &str) -> Result<Bytes, String> {
         let url: Url = url
             .parse()
-            .map_err(|_| "the download address is not a valid URL".to_owned())?;
+            .map_err(|_| "the attachment's download address is not a valid URL".to_owned())?;
         let host = url.host_str().unwrap_or_default();
         let is_theirs = |from: &String| match from.strip_prefix('.') {
             Some(above) => host == above || host.ends_with(from.as_str()),
@@ -286,7 +286,9 @@ impl HttpChannel {
         };
         let is_named = self.allowed_file_hosts.contains(&url.origin().ascii_serialization());
         if !is_named && (url.scheme() != "https" || !self.allowed_file_hosts.iter().any(is_theirs)) {
-            return Err(format!("`{host}` is not in `allowed_file_hosts`"));
+            return Err(format!(
+                "cannot download the attachment: `{host}` is not in `allowed_file_hosts`"
+            ));
         }
         let nothing = Value::Null;
         let over = ["to", "text", "choices", "key", "part", "file"].map(|name| (name, &nothing));

@@ -397,7 +397,7 @@ impl Account {
         let value = resource.and_then(|resource| self.secrets.get(resource));
         value
             .map(String::as_str)
-            .ok_or_else(|| format!("the secret `{key}` is missing"))
+            .ok_or_else(|| format!("the channel account's secret `{key}` was not found"))
     }
 }
 

@@ -52,7 +52,7 @@ impl ChannelDrivers for RegisteredDrivers {
     ) -> Result<Option<Recipient>, Problem> {
         let is_explicit = to.account.is_some() || to.address.is_some();
         if to.external && is_explicit {
-            let detail = "`external` cannot be combined with `account` or `address`";
+            let detail = "`to.external` cannot be combined with `to.account` or `to.address`";
             return Err(Problem::invalid("invalid_value", "/to/external", detail));
         }
         let is_callback = start.channel.is_spoken() && start.callback.is_some();
@@ -145,16 +145,19 @@ async fn choose_account(
     let (paused, mut active): (Vec<_>, Vec<_>) = accounts.partition(|(_, account)| account.paused);
     if active.len() > 1 {
         let names: Vec<&str> = active.iter().map(|(name, _)| name.as_str()).collect();
-        let detail = format!("set `to.account` to one of these accounts: {}", names.join(", "));
+        let detail = format!(
+            "several accounts can send on this channel; set `to.account` to one of: {}",
+            names.join(", ")
+        );
         return Err(Problem::invalid("ambiguous_channel_account", "/to/account", detail));
     }
     active.pop().ok_or_else(|| match (paused.first(), wanted) {
         (Some((name, _)), _) => {
-            let detail = format!("the channel account `{name}` is paused and sends nothing");
+            let detail = format!("the channel account `{name}` is paused and cannot send messages");
             Problem::new(StatusCode::CONFLICT, "channel_paused", detail)
         }
         (None, Some(name)) => {
-            let detail = format!("the channel `{channel}` has no account `{name}`");
+            let detail = format!("account `{name}` was not found on the channel `{channel}`");
             Problem::invalid("no_channel_account", "/to/account", detail)
         }
         (None, None) => {

@@ -67,7 +67,10 @@ pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelCo
     let drivers = DRIVERS.read();
     let Some(driver) = drivers.iter().find(|driver| driver.name == name) else {
         let names: Vec<&str> = drivers.iter().map(|driver| driver.name).collect();
-        let detail = format!("unknown channel driver `{name}`; this build has {}", names.join(", "));
+        let detail = format!(
+            "unknown channel driver `{name}`; available drivers: {}",
+            names.join(", ")
+        );
         return Err(Problem::invalid("unknown_driver", format!("{at}/driver/name"), detail));
     };
     let config = (driver.parse)(options).map_err(|why| {

@@ -83,7 +83,7 @@ pub async fn test_channel(
 }
 
 fn unknown_channel(name: &str) -> Problem {
-    let detail = format!("this tenant has no channel account `{name}` that receives webhooks");
+    let detail = format!("channel account `{name}` was not found or does not receive webhooks");
     Problem::not_found("unknown_channel", detail)
 }
 

@@ -82,7 +82,7 @@ impl WebPushChannel {
         let private = account
             .secrets
             .get(&config.key)
-            .ok_or("the secret with the VAPID private key does not exist")?;
+            .ok_or("the secret that holds the VAPID private key for Web Push was not found")?;
         let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
         Ok(Self {
             key: EncodingKey::from_ec_der(der.as_bytes()),

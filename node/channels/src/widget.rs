@@ -97,7 +97,7 @@ fn kid(tenant: TenantId) -> String {
 }
 
 fn unknown(name: &str) -> Problem {
-    let detail = format!("this tenant has no widget `{name}`: create a `widget` resource with that name");
+    let detail = format!("widget `{name}` was not found: create a `widget` resource with that name");
     Problem::not_found("unknown_widget", detail)
 }
 
@@ -300,7 +300,7 @@ pub async fn set_push_subscription(
     if let Some(PushSubscription { account, .. }) = &subscription {
         let found: Option<ChannelAccount> = state.resource(on.identity.tenant, account).await?;
         if found.is_none_or(|found| !registry::capabilities(&found).is_notification_only()) {
-            let detail = format!("there is no channel account `{account}` that sends push notifications");
+            let detail = format!("channel account `{account}` was not found or does not send push notifications");
             return Err(Problem::not_found("unknown_channel", detail).at("/subscription/account"));
         }
     }

@@ -203,7 +203,7 @@ impl ClusterMetadata {
                 if self.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
                     return MetadataReply::Refused(Rejection::Invalid {
                         what: "kid".into(),
-                        why: format!("the tenant has no key `{kid}`"),
+                        why: format!("signing key `{kid}` was not found"),
                     });
                 }
                 self.keys.remove(&kid);

@@ -102,9 +102,7 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
         match held {
             None => return Ok(()),
             Some((shard, _)) if Instant::now() >= until => {
-                let why = format!(
-                    "node {node} still has a replica, which is being moved to another node; repeat the request"
-                );
+                let why = format!("a replica is still being moved off node {node}; repeat the request to continue");
                 return Err(MembershipError::Timeout(shard, why));
             }
             Some(_) => tokio::time::sleep(RETRY_INTERVAL).await,

@@ -106,7 +106,7 @@ pub(crate) enum QueryClass {
 }
 
 fn mismatched_output() -> EngineError {
-    EngineError::Internal("the output belongs to another type of query".to_owned())
+    EngineError::Internal("a query returned a result of the wrong type".to_owned())
 }
 
 /// Generates the [`Query`] implementations, the enums that carry queries and outputs between nodes, and the code that
@@ -136,7 +136,7 @@ macro_rules! queries {
             pub fn execute(self, replica: &Replica<'_>) -> Result<AnyOutput, EngineError> {
                 let output = match self.0 {
                     $(WireQuery::$name(query) => query.execute(replica).map(WireOutput::$name),)*
-                    _ => Err(EngineError::Internal("only the leader can answer this query".to_owned())),
+                    _ => Err(EngineError::Internal("this query must run on the shard's leader, not on a follower".to_owned())),
                 };
                 output.map(AnyOutput)
             }

@@ -161,7 +161,7 @@ impl<'a> ReportBuilder<'a> {
         };
         self.lines.entry(line).or_default().add(figures);
         within(
-            "the number of report lines for this period",
+            "the number of report rows for this time range",
             self.lines.len(),
             REPORT_LINES_MAX,
         )
@@ -219,7 +219,7 @@ pub fn read(
         }
         looked_at += found.len();
         within(
-            "the number of rows to read for this period",
+            "the number of records to scan for this time range",
             looked_at,
             REPORT_ROWS_READ_MAX,
         )?;

@@ -116,7 +116,7 @@ fn link_key(tenant: TenantId) -> String {
 }
 
 fn unknown() -> Problem {
-    Problem::not_found("unknown_file", "file not found")
+    Problem::not_found("unknown_file", "the file was not found")
 }
 
 async fn find(state: &AppState, tenant: TenantId, file: FileId) -> Result<FileState, Problem> {
@@ -227,7 +227,7 @@ pub async fn create_upload(
         abort_upload(&state, &identity, file).await;
         return Err(Problem::bad_request(
             "body_unreadable",
-            "the request body is shorter than its declared length",
+            "the upload is incomplete: the request body is shorter than its declared length",
         ));
     }
     let sent = finish(&state, &identity, file).await;
@@ -607,7 +607,7 @@ pub async fn download(
     let range = wanted.and_then(|value| range(value.to_str().ok()?, head.bytes));
     let Some((from, until)) = range.unwrap_or(Some((0, head.bytes))) else {
         let detail = format!(
-            "the requested range is outside the file, which has {} bytes",
+            "the requested byte range is outside the file, which is {} bytes long",
             head.bytes
         );
         return Err(Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, "bad_range", detail));

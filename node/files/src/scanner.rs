@@ -47,7 +47,10 @@ impl Scanner {
         let verdict = match timeout(SCAN_TIMEOUT, self.ask(parts)).await {
             Ok(Ok(answer)) => parse_response(&answer),
             Ok(Err(error)) => ScanResult::Unavailable(error.to_string()),
-            Err(_) => ScanResult::Unavailable(format!("no response within {} s", SCAN_TIMEOUT.as_secs())),
+            Err(_) => ScanResult::Unavailable(format!(
+                "the virus scanner did not respond within {} s",
+                SCAN_TIMEOUT.as_secs()
+            )),
         };
         metrics::file_scanned(match verdict {
             ScanResult::Clean => "clean",

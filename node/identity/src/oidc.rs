@@ -501,6 +501,6 @@ fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginErr
     if login.agents.is_empty() || is_in(&login.agents) {
         return Ok((subject.to_owned(), Role::Agent));
     }
-    let why = format!("{subject} is in none of the groups that are allowed to sign in");
+    let why = format!("{subject} is not a member of any group that is allowed to sign in");
     Err(LoginError::UnknownUser(why))
 }

@@ -237,7 +237,7 @@ async fn schema(
         false => Err(ScimError::new(
             StatusCode::NOT_FOUND,
             None,
-            format!("the schema {schema} does not exist"),
+            format!("the SCIM schema {schema} was not found"),
         )),
     }
 }
@@ -326,7 +326,7 @@ impl ScimContext {
     }
 
     async fn agent(&self, user: &str) -> Result<AgentRecord, ScimError> {
-        let unknown = || ScimError::new(StatusCode::NOT_FOUND, None, format!("the user {user} does not exist"));
+        let unknown = || ScimError::new(StatusCode::NOT_FOUND, None, format!("the user {user} was not found"));
         let agent = user.parse().map_err(|_| unknown())?;
         self.found(query::Agent(agent)).await?.ok_or_else(unknown)
     }
@@ -426,7 +426,7 @@ impl UserUpdate {
             return Err(ScimError::new(
                 StatusCode::BAD_REQUEST,
                 Some("invalidSyntax"),
-                "the user must be a JSON object",
+                "the SCIM user resource must be a JSON object",
             ));
         };
         let mut wanted = Self::default();

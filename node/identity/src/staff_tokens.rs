@@ -58,7 +58,7 @@ pub async fn issue(
     let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
-            format!("the agent {agent} does not exist"),
+            format!("agent {agent} was not found"),
         ));
     };
     state.audit_change(&admin.within(tenant), "issue_token", agent).await?;

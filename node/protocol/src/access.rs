@@ -185,7 +185,7 @@ impl Action {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// The caller may not see the conversation. The response must be the same as for one that does not exist.
-    #[error("there is no such conversation")]
+    #[error("the conversation was not found")]
     Hidden,
     /// The caller lacks permission for the action. Contains a human-readable reason.
     #[error("not permitted: {0}")]

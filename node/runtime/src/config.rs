@@ -610,7 +610,7 @@ impl<'a> Draft<'a> {
                     self.place_of("tls.insecure_plaintext"),
                     "tls.insecure_plaintext",
                     "plaintext mode conflicts with the configured TLS files",
-                    "remove either this setting or the file settings",
+                    "remove either this setting or the TLS file settings",
                 );
             }
             return;

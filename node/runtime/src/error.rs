@@ -12,10 +12,10 @@ pub enum EngineError {
     #[error("{}", describe(.0))]
     Rejected(Rejection),
     /// The tenant does not exist.
-    #[error("there is no such tenant")]
+    #[error("the tenant was not found")]
     UnknownTenant,
     /// The tenant's shard did not elect a leader before the request timed out. The request had no effect.
-    #[error("the shard has no leader at the moment; try again")]
+    #[error("the cluster is temporarily unavailable because the shard has no leader; try again")]
     NoLeader,
     /// Too many commands are queued. The request had no effect.
     #[error("the cluster is overloaded; try again in {retry_after_ms} ms")]
@@ -28,7 +28,7 @@ pub enum EngineError {
     #[error("the outcome of the command is unknown; retry it with the same idempotency key")]
     OutcomeUnknown,
     /// The node is shutting down.
-    #[error("this node is stopping")]
+    #[error("this node is stopping; send the request to another node")]
     Stopping,
     /// An unexpected server error. Contains a description for the log.
     #[error("internal error: {0}")]
@@ -58,7 +58,10 @@ fn describe(why: &Rejection) -> String {
             opens_ms: Some(opens_ms),
             ..
         } => format!("the queue is closed: it opens at {}", date(*opens_ms)),
-        Rejection::TooLateToReopen { until_ms } => format!("the reopening window ended at {}", date(*until_ms)),
+        Rejection::TooLateToReopen { until_ms } => format!(
+            "the conversation can no longer be reopened: the deadline was {}",
+            date(*until_ms)
+        ),
         _ => why.to_string(),
     }
 }

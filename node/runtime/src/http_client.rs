@@ -145,7 +145,9 @@ impl Request {
     /// # Errors
     /// Returns a message if an expression fails, or if the URL is missing or invalid.
     pub fn made(&self, over: &TemplateVars<'_>) -> Result<(String, Value), String> {
-        let url = self.address(over)?.ok_or("the URL expression returned no value")?;
+        let url = self
+            .address(over)?
+            .ok_or("the request template's URL expression returned no value")?;
         let body = self.body.as_ref().map_or(Ok(Value::Null), |body| body.of(over))?;
         Ok((url, body))
     }
@@ -234,7 +236,7 @@ pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, 
     while let Some(more) = answer.chunk().await.map_err(|error| short(&error))? {
         content.extend_from_slice(&more);
         if content.len() > most {
-            return Err(format!("the response is larger than {most} bytes"));
+            return Err(format!("the HTTP response is larger than {most} bytes"));
         }
     }
     Ok(content)

@@ -116,7 +116,7 @@ impl Problem {
 
     /// Creates the 404 error `unknown_conversation`, which is used for both nonexistent and inaccessible conversations.
     pub fn no_such_conversation() -> Self {
-        Self::not_found("unknown_conversation", "there is no such conversation")
+        Self::not_found("unknown_conversation", "the conversation was not found")
     }
 
     /// Creates a generic 500 error that reveals no details to the client.

@@ -179,7 +179,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     tokio::select! {
         () = wait_for_shutdown(until) => {}
         // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
-        (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
+        (ended, ..) = select_all(&mut servers) => bail!("a network listener stopped unexpectedly: {ended:?}"),
         // The cluster layer has already logged this failure.
         why = engine.shards().broken() => {
             // Best effort, because the disk may reject this write too.

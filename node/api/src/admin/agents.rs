@@ -89,7 +89,7 @@ pub async fn get(
         Some(record) => Ok(axum::Json(Agent::from(&record))),
         None => Err(Problem::not_found(
             "unknown_agent",
-            format!("there is no agent {agent}"),
+            format!("agent {agent} was not found"),
         )),
     }
 }

@@ -93,7 +93,7 @@ pub async fn get(
 ) -> Reply<CalendarView> {
     let (policy, _) = routing_config(&state, tenant).await?;
     let found = policy.calendars.get(&calendar);
-    let unknown = || Problem::not_found("unknown_calendar", format!("there is no calendar {calendar}"));
+    let unknown = || Problem::not_found("unknown_calendar", format!("calendar {calendar} was not found"));
     Ok(axum::Json((calendar, found.ok_or_else(unknown)?).into()))
 }
 

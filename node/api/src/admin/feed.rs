@@ -108,18 +108,21 @@ impl FeedReader {
                     )
                 })?;
                 let Some(number) = number else {
-                    return Err(reader.gone(first, "the cursor predates a restore of this cluster from a backup"));
+                    return Err(reader.gone(
+                        first,
+                        "the event feed cursor is invalid because the cluster was restored from a backup",
+                    ));
                 };
                 if number > last {
                     return Err(Problem::bad_request(
                         "bad_cursor",
-                        format!("the cursor is beyond the end of the feed, whose last event is number {last}"),
+                        format!("the cursor is past the end of the event feed, whose last event is number {last}"),
                     ));
                 }
                 if number + 1 < first {
                     return Err(reader.gone(
                         first,
-                        "the cursor is older than the feed's retention period of seven days",
+                        "the cursor is older than the event feed's retention period of seven days",
                     ));
                 }
                 number
@@ -158,7 +161,7 @@ impl FeedReader {
             if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
                 return Err(self.gone(
                     first.number,
-                    "the cursor is older than the feed's retention period of seven days",
+                    "the cursor is older than the event feed's retention period of seven days",
                 ));
             }
             let was_empty = page.items.is_empty();

@@ -153,7 +153,10 @@ pub async fn remove(
 ) -> Result<StatusCode, Problem> {
     let directory = state.backend.metadata();
     if directory.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
-        return Err(Problem::not_found("unknown_key", "the tenant has no such key"));
+        return Err(Problem::not_found(
+            "unknown_key",
+            format!("signing key `{kid}` was not found"),
+        ));
     }
     state.audit_change(&admin.within(tenant), "remove_key", &kid).await?;
     state.backend.remove_key(tenant, kid).await?;

@@ -356,7 +356,7 @@ pub async fn version(
     let unknown = |version| {
         Problem::not_found(
             "unknown_version",
-            format!("policy version {version} does not exist or is no longer retained"),
+            format!("policy version {version} was not found; old versions may have been deleted"),
         )
     };
     let records = records(&state, tenant).await?;

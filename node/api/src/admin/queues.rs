@@ -95,7 +95,7 @@ pub async fn get(
 ) -> Reply<Queue> {
     let records = records(&state, tenant).await?;
     let record = records.iter().find(|record| record.queue == queue);
-    let record = record.ok_or_else(|| Problem::not_found("unknown_queue", format!("there is no queue {queue}")))?;
+    let record = record.ok_or_else(|| Problem::not_found("unknown_queue", format!("queue {queue} was not found")))?;
     Ok(axum::Json(record.into()))
 }
 

@@ -253,8 +253,11 @@ pub async fn get(
     find_kind(&kind)?;
     let resource = ResourceId { kind, name };
     let unknown = match version {
-        Some(version) => Problem::not_found("unknown_version", format!("{resource} has no version {version}")),
-        None => Problem::not_found("unknown_resource", format!("there is no {resource}")),
+        Some(version) => Problem::not_found(
+            "unknown_version",
+            format!("version {version} of {resource} was not found"),
+        ),
+        None => Problem::not_found("unknown_resource", format!("{resource} was not found")),
     };
     let found = state.query(tenant, query::Resource { id: resource, version }).await?;
     let shown: AnyResourceVersion = found.ok_or(unknown)?.into();

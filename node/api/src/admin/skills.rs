@@ -82,7 +82,8 @@ pub async fn get(
     PathParams((tenant, skill)): PathParams<(TenantId, SkillName)>,
 ) -> Reply<SkillBody> {
     let description = skills(&state, tenant).await?.remove(&skill);
-    let description = description.ok_or_else(|| Problem::not_found("unknown_skill", "there is no such skill"))?;
+    let description =
+        description.ok_or_else(|| Problem::not_found("unknown_skill", format!("skill `{}` was not found", skill.0)))?;
     Ok(axum::Json(SkillBody { description }))
 }
 

@@ -208,7 +208,7 @@ pub async fn put(
         return Err(Problem::invalid(
             "invalid",
             "/name",
-            format!("the name must be 1 to {NAME_MAX_BYTES} bytes long"),
+            format!("the tenant name must be 1 to {NAME_MAX_BYTES} bytes long"),
         ));
     }
     let RequestKey { instance, number } = RequestKey::own();

@@ -226,9 +226,9 @@ pub(crate) async fn build_report(
             body.add(heard, &params);
         }
         let lines = body.lines.len().max(body.trend.len());
-        within("number of report rows for this time range", lines, REPORT_LINES_MAX)?;
+        within("the number of report rows for this time range", lines, REPORT_LINES_MAX)?;
         Ok(within(
-            "number of records to scan for this time range",
+            "the number of records to scan for this time range",
             read,
             REPORT_ROWS_READ_MAX,
         )?)

@@ -29,7 +29,8 @@ impl<'a> HistoryRange<'a> {
         hours_max: u64,
     ) -> Result<Self, Problem> {
         if from_ms >= until_ms || (until_ms - from_ms).div_ceil(3_600_000) > hours_max {
-            let why = format!("`from_ms` must be before `until_ms`, by at most {hours_max} hours");
+            let why =
+                format!("`from_ms` must be before `until_ms`, and the time range must not exceed {hours_max} hours");
             return Err(Problem::bad_request("bad_parameter", why));
         }
         Ok(Self {
@@ -79,7 +80,7 @@ impl<'a> HistoryRange<'a> {
             let is_last = !is_full(&page, PAGE_MAX) || after >= Some(self.ids().1);
             let page = page.into_iter().filter(|view| self.has(view.started_at_ms));
             all.extend(page.filter_map(|view| Some((view.conversation, wanted(view)?))));
-            within("number of conversations in this time range", all.len(), most)?;
+            within("the number of conversations in this time range", all.len(), most)?;
             if is_last {
                 return Ok(all);
             }
@@ -108,7 +109,7 @@ impl<'a> HistoryRange<'a> {
                 }
             }
             within(
-                "number of presence changes in this time range",
+                "the number of presence changes in this time range",
                 during.len(),
                 REPORT_ROWS_READ_MAX,
             )?;

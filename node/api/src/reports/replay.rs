@@ -155,7 +155,7 @@ pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, request: Repl
         let found: Policy = found.ok_or_else(|| {
             no(
                 "unknown_version",
-                "this policy version does not exist or is no longer retained".to_owned(),
+                "the policy version to simulate was not found; old versions may have been deleted".to_owned(),
             )
         })?;
         if let Some((_, wrong)) = check_all(&found.rules, found.fallback.as_ref()).first() {

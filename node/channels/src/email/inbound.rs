@@ -127,7 +127,7 @@ pub(crate) async fn ingest(
         None => {
             tracing::info!(%tenant, account, "rejected an email that cannot be parsed or is a bounce of an unknown message");
             return IngestResult::Rejected(
-                "the email cannot be parsed or is a bounce of an unknown message".to_owned(),
+                "the email cannot be parsed, or is a bounce notification for an unknown message".to_owned(),
             );
         }
     };

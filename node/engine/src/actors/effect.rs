@@ -27,10 +27,10 @@ const RETRY_DELAYS_MS: [u64; 3] = [100, 200, 400];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EffectError {
     /// The effect did not start, because the conversation's actor kept failing or its queue was full.
-    #[error("internal error: the conversation's actor is unavailable")]
+    #[error("internal error: the conversation's background worker is overloaded or keeps failing")]
     Unavailable,
     /// Every attempt panicked. The effect may have happened in part.
-    #[error("internal error: the task panicked")]
+    #[error("internal error: a background task for the conversation panicked")]
     Panicked,
 }
 

@@ -73,10 +73,10 @@ impl<M: Send + 'static> Clone for Mailbox<M> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PostError {
     /// The mailbox already holds [`MAILBOX_MAX`] messages.
-    #[error("the mailbox is full")]
+    #[error("cannot send a message to an internal task: its queue is full")]
     Full,
     /// The actor has stopped or failed.
-    #[error("the actor has stopped")]
+    #[error("cannot send a message to an internal task: it has stopped")]
     Ended,
 }
 

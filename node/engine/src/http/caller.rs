@@ -184,7 +184,9 @@ pub fn require_supervisor(identity: &Identity) -> Result<(), Problem> {
     if identity.oversees() {
         return Ok(());
     }
-    Err(Problem::forbidden("not permitted: this action requires a supervisor"))
+    Err(Problem::forbidden(
+        "not permitted: only supervisors can perform this action",
+    ))
 }
 
 impl FromRequestParts<AppState> for Supervisor {
@@ -202,7 +204,9 @@ impl FromRequestParts<AppState> for Staff {
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let Caller(identity) = Caller::from_request_parts(parts, state).await?;
         match identity.who {
-            IdentityKind::Customer(_) => Err(Problem::forbidden("this action requires an agent or supervisor")),
+            IdentityKind::Customer(_) => Err(Problem::forbidden(
+                "only agents and supervisors can perform this action",
+            )),
             _ => Ok(Self(identity)),
         }
     }

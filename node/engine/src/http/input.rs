@@ -111,7 +111,7 @@ async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
         (false, _, false) => Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unsupported_media_type",
-            "send JSON, with `Content-Type: application/json`",
+            "unsupported content type; send JSON with `Content-Type: application/json`",
         )),
         (false, _, true) => Ok(bytes),
     }
@@ -274,7 +274,7 @@ pub fn page_limit(wanted: Option<usize>, max: usize) -> Result<usize, Problem> {
 
 /// Returns the `unknown_tenant` (404) error response.
 pub fn unknown_tenant() -> Problem {
-    Problem::not_found("unknown_tenant", "there is no such tenant")
+    Problem::not_found("unknown_tenant", "the tenant was not found")
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ pub enum AuthError {
     #[error("the token's algorithm is not allowed: use HS256 or EdDSA")]
     AlgorithmNotAllowed,
     /// The token's `alg` differs from the algorithm of its key.
-    #[error("the token's algorithm does not match its key")]
+    #[error("the token's algorithm (`alg`) does not match the algorithm of its signing key")]
     AlgorithmMismatch,
     /// The token's header lists critical extensions (`crit`), which are not supported.
     #[error("the token requires unsupported extensions (`crit`)")]
@@ -104,16 +104,16 @@ pub enum AuthError {
     #[error("the token's header has no key ID (`kid`)")]
     KeyIdMissing,
     /// No tenant has a key with the token's `kid`.
-    #[error("the token's key (`kid`) is unknown")]
+    #[error("the token's signing key (`kid`) was not found")]
     UnknownKey,
     /// The stored key's material is not valid for its algorithm.
-    #[error("the token's key cannot be used to verify signatures")]
+    #[error("the signing key registered for the token's `kid` cannot be used to verify signatures")]
     UnusableKey,
     /// The token's signature does not match its content and key.
     #[error("the token's signature is invalid")]
     BadSignature,
     /// The signing key does not belong to the tenant in the `tenant` claim.
-    #[error("the token's key belongs to another tenant")]
+    #[error("the token was signed with another tenant's key")]
     OtherTenant,
     /// The time in the token's `exp` claim has passed.
     #[error("the token has expired")]
@@ -137,9 +137,7 @@ pub enum AuthError {
     #[error("the API key is invalid")]
     UnknownAdminKey,
     /// The token is valid, but its subject is not an agent of the tenant.
-    #[error(
-        "the tenant has no agent with the name or ID in the token's `sub`: create the agent first (supervisors are agents too)"
-    )]
+    #[error("the agent in the token's `sub` claim was not found: create the agent first (supervisors are agents too)")]
     UnknownAgent,
     /// The token is valid, but its agent has been disabled.
     #[error("this agent is disabled")]

@@ -66,7 +66,7 @@ pub async fn prospect(
     attributes: Attributes,
 ) -> Result<Availability, Problem> {
     let customer = identity.customer().ok_or_else(|| {
-        Problem::forbidden("availability requires a customer token; staff can list the queues instead")
+        Problem::forbidden("checking agent availability requires a customer token; staff can list the queues instead")
     })?;
     let mut start = Start::new(identity, customer.clone(), channel, attributes, None)?;
     let classification = state

@@ -361,7 +361,7 @@ pub fn submit(
 fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem> {
     let agent = identity
         .agent()
-        .ok_or_else(|| Problem::forbidden("this action requires an agent"))?;
+        .ok_or_else(|| Problem::forbidden("only agents can perform this action; use an agent's token"))?;
     match frame {
         ClientFrame::SignIn { presence, .. } => Ok(Command::SignIn {
             agent,
@@ -377,7 +377,10 @@ fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem>
 }
 
 fn not_a_command() -> Problem {
-    Problem::bad_request("invalid_frame", "the frame is not a command")
+    Problem::bad_request(
+        "invalid_frame",
+        "this type of WebSocket frame cannot be executed as a command",
+    )
 }
 
 async fn on_conversation(

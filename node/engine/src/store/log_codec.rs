@@ -82,7 +82,7 @@ fn inflate(packed: &[u8], most: usize) -> Result<Vec<u8>, CodecError> {
 }
 
 fn malformed_json(error: impl std::fmt::Display) -> CodecError {
-    CodecError::Malformed(format!("JSON: {error}"))
+    CodecError::Malformed(format!("invalid JSON command in the Raft log: {error}"))
 }
 
 /// Decodes a command that [`encode`] wrote to the log.
@@ -94,8 +94,10 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     match bytes.first().copied().map(u16::from) {
         Some(COMMAND_SCHEMA) => codec::decode(bytes, COMMAND_MAX_BYTES),
         Some(JSON_COMMAND_SCHEMA) => decode_json(bytes),
-        Some(schema) => Err(CodecError::Malformed(format!("unknown command schema {schema}"))),
-        None => Err(CodecError::Malformed("empty command".to_owned())),
+        Some(schema) => Err(CodecError::Malformed(format!(
+            "a command in the Raft log has the unknown schema version {schema}"
+        ))),
+        None => Err(CodecError::Malformed("a command in the Raft log is empty".to_owned())),
     }
 }
 

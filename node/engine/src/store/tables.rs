@@ -313,7 +313,12 @@ impl Decryptor {
         let Some(sealed) = row.strip_prefix(&ENCRYPTED) else {
             return read_plain(row).map(Some);
         };
-        let unknown = || io::Error::new(io::ErrorKind::InvalidData, "encrypted row has a truncated header");
+        let unknown = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "failed to read an encrypted database row: its header is truncated",
+            )
+        };
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
         let place = KeyPath(u128::from_be_bytes(*place));
         let mut last = self.last.borrow_mut();
@@ -335,7 +340,7 @@ impl Decryptor {
 pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
     let value = row
         .strip_prefix(&PLAIN)
-        .ok_or_else(|| io::Error::other("stored row has an unknown format"))?;
+        .ok_or_else(|| io::Error::other("failed to read a database row: its format is unknown"))?;
     codec::decode(value, ROW_VALUE_MAX_BYTES).map_err(io::Error::other)
 }
 

@@ -206,7 +206,10 @@ impl Connection {
             ClientFrame::Hello { .. } => {
                 fail(
                     id,
-                    Problem::bad_request("already_greeted", "this connection has already sent `hello`"),
+                    Problem::bad_request(
+                        "already_greeted",
+                        "the `hello` frame can be sent only once per WebSocket connection",
+                    ),
                     out,
                 );
             }

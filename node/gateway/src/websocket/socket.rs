@@ -190,7 +190,10 @@ impl Socket {
                     },
             }) => (id, token, instance, resume),
             Ok(ClientEnvelope { id, .. }) => {
-                let problem = Problem::bad_request("hello_expected", "the first frame must be `hello`");
+                let problem = Problem::bad_request(
+                    "hello_expected",
+                    "the first frame on a WebSocket connection must be `hello`",
+                );
                 return refuse(self, id, problem, CloseReason::graceful("handshake", close::POLICY));
             }
             Err(bad) => {
@@ -240,7 +243,8 @@ impl Socket {
         };
         if self.stranger.is_some() && self.stranger != caller.origin {
             metrics::auth_failure("origin");
-            let detail = "this origin is not allowed; add it to `auth.allowed_origins` or to the token";
+            let detail =
+                "the web page's origin is not allowed to connect; add it to `auth.allowed_origins` or to the token";
             let problem = Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail);
             return refuse(
                 self,
@@ -439,7 +443,7 @@ impl Socket {
         if text.len() > FRAME_MAX_BYTES {
             // Respond with an error instead of disconnecting, because a client resends unanswered frames.
             metrics::frame_rejected("too_large");
-            let detail = format!("the frame exceeds the limit of {FRAME_MAX_BYTES} bytes");
+            let detail = format!("the WebSocket frame exceeds the limit of {FRAME_MAX_BYTES} bytes");
             return self.refuse(text, Problem::bad_request("too_large", detail));
         }
         match ClientEnvelope::parse(text) {
@@ -467,7 +471,7 @@ impl Socket {
         let problem = Problem::new(
             StatusCode::TOO_MANY_REQUESTS,
             "rate_limited",
-            "frame rate limit exceeded",
+            "too many WebSocket frames were sent; try again later",
         );
         let retry_after_ms = Some(retry_after_ms);
         self.refuse(

@@ -101,7 +101,7 @@ fn groups_determine_access_and_role() {
     assert!(
         who(json!({"email": "ann@shop", "groups": ["sales"]}))
             .unwrap_err()
-            .contains("none of the groups")
+            .contains("not a member of any group")
     );
     let unconfirmed = json!({"email": "ann@shop", "email_verified": false, "groups": ["support"]});
     assert!(who(unconfirmed).unwrap_err().contains("not verified"));

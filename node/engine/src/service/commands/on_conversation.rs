@@ -67,7 +67,7 @@ impl OnConversation<'_> {
 
     fn agent(&self) -> Result<AgentId, Problem> {
         let agent = self.identity.agent();
-        agent.ok_or_else(|| Problem::forbidden("this action requires an agent"))
+        agent.ok_or_else(|| Problem::forbidden("only agents can perform this action; use an agent's token"))
     }
 
     fn author(&self) -> Result<Author, Problem> {
@@ -112,7 +112,11 @@ impl OnConversation<'_> {
                 let reader = self.identity.reader();
                 Command::MarkRead {
                     conversation,
-                    reader: reader.ok_or_else(|| Problem::forbidden("an API key cannot mark messages as read"))?,
+                    reader: reader.ok_or_else(|| {
+                        Problem::forbidden(
+                            "messages cannot be marked as read with an API key; use an agent or customer token",
+                        )
+                    })?,
                     seq,
                 }
             }

@@ -19,7 +19,7 @@ impl Connection {
 
     pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut OutboundQueue) {
         if signal.len() > SIGNAL_MAX_BYTES {
-            let detail = format!("the signal exceeds the limit of {SIGNAL_MAX_BYTES} bytes");
+            let detail = format!("the `signal` frame's payload exceeds the limit of {SIGNAL_MAX_BYTES} bytes");
             return fail(id, Problem::unprocessable("too_large", detail), out);
         }
         let identity = &self.caller.identity;
@@ -29,8 +29,7 @@ impl Connection {
         {
             Some(me) => self.backend.signal(identity.tenant, conversation, me, signal),
             None => {
-                let detail =
-                    "only the customer and the assignee can send signals, and they must follow the conversation";
+                let detail = "to send a `signal` frame, you must be the conversation's customer or assignee and be subscribed to it";
                 fail(id, Problem::bad_request("not_following", detail), out);
             }
         }

@@ -108,11 +108,12 @@ impl Connection {
         let result = result.and_then(|view| {
             let last = self.caller.identity.viewer().conversation(&view).last_seq;
             if cursor > view.last_seq {
-                let detail = format!("cursor {cursor} is ahead of the conversation's last entry, {last}");
+                let detail =
+                    format!("cannot subscribe from cursor {cursor}: the conversation's last entry is number {last}");
                 return Err(Problem::bad_request("cursor_ahead", detail));
             }
             if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
-                let detail = format!("a connection can follow at most {FOLLOWED_MAX} conversations");
+                let detail = format!("a WebSocket connection can subscribe to at most {FOLLOWED_MAX} conversations");
                 return Err(Problem::bad_request("too_many_subscriptions", detail));
             }
             Ok(view)

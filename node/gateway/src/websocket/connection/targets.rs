@@ -22,7 +22,7 @@ impl Connection {
         let limit = wanted.limit.unwrap_or(PAGE_MAX);
         if !(1..=PAGE_MAX).contains(&limit) || wanted.search.len() > NAME_MAX_BYTES {
             let detail =
-                format!("`limit` must be 1 to {PAGE_MAX}, and `search` must be at most {NAME_MAX_BYTES} bytes");
+                format!("`limit` must be from 1 to {PAGE_MAX}, and `search` must be at most {NAME_MAX_BYTES} bytes");
             return fail(id, Problem::bad_request("invalid_frame", detail), out);
         }
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);

@@ -27,7 +27,7 @@ RULES = [
     "must be 1 when `auto_accept` is enabled",
     "the time range is empty",
     "`customer` is required when staff start a conversation",
-    "is not in the future (the current time is",
+    "the snooze must end in the future",
     "snooze duration in milliseconds",
     "policy_rejected",
     "bad_rule",
@@ -51,7 +51,7 @@ RULES = [
     "unknown contact field",
     "replay_failed",
     "unknown_driver",
-    "a higher priority must not have a lower rate than a lower priority",
+    "each priority's accumulation rate must be at least that of the priority below it",
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.

@@ -70,7 +70,7 @@ pub struct BackupInfo {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// This node has no open replica of the shard.
-    #[error("this node has no open replica of shard {0}: use another node")]
+    #[error("this node has no open replica of shard {0}: take the backup from another node")]
     NoReplica(ShardId),
     /// The replica could not confirm that it has applied all acknowledged commands.
     #[error(transparent)]
@@ -327,7 +327,7 @@ pub fn restore(
 ) -> Result<ClusterId, RestoreError> {
     if !nodes.contains_key(&config.node) {
         return Err(RestoreError::Invalid(format!(
-            "node {} is not in the new cluster's node list",
+            "cannot restore on node {}: it is not in the new cluster's node list",
             config.node
         )));
     }
@@ -394,7 +394,7 @@ fn restore_shard(
         {
             let (after, index) = (about.after, about.index);
             let why = format!(
-                "shard {shard}: the backup of entries {after} to {index} does not continue from entry {before}"
+                "cannot restore shard {shard}: the backup of log entries {after} to {index} does not continue from entry {before}; use backups of the same cluster, oldest first and without gaps"
             );
             return Err(RestoreError::Invalid(why));
         }
@@ -415,12 +415,14 @@ fn restore_shard(
         found = Some((about, state));
     }
     let Some((about, mut state)) = found else {
-        return Err(RestoreError::Invalid(format!("shard {shard} has no backup")));
+        return Err(RestoreError::Invalid(format!(
+            "the backup contains no data for shard {shard}"
+        )));
     };
     rows.barrier(shard, about.index)?;
     let (version, meta, at_ms) = read_head(&mut *state.read()?, config.reads)?;
     if index_of(&meta) != about.index {
-        return Err(damaged("the log index of its state does not match its header").into());
+        return Err(damaged("the log index of the saved state does not match the backup's header").into());
     }
     let position = position_of(&meta);
     // Use a term above that of any restored entry, so that the first leader's entries are newer.

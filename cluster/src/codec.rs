@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The input exceeds the caller's size limit.
-    #[error("input of {bytes} bytes exceeds the limit of {limit} bytes")]
+    #[error("cannot decode the data: its size of {bytes} bytes exceeds the limit of {limit} bytes")]
     TooLarge {
         /// The size of the input in bytes.
         bytes: usize,

@@ -37,7 +37,7 @@ pub enum StartError {
     #[error(transparent)]
     Unreadable(Unreadable),
     /// The replica must be resynchronized from the leader before it can open.
-    #[error("the replica must be resynchronized from the leader before it can open")]
+    #[error("cannot open this node's replica until it is resynchronized from the leader")]
     ResyncPending,
     /// A shard's Raft instance failed to start.
     #[error("shard {shard} failed to start: {reason}")]
@@ -107,10 +107,12 @@ pub enum ProposeError {
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 pub enum InvalidCommand {
     /// The leader's build cannot decode the command. Holds the decoder's error.
-    #[error("the leader cannot decode the command ({0})")]
+    #[error("the shard's leader cannot decode the command ({0})")]
     Undecodable(String),
     /// The command requires a newer version of the log format than the cluster has enabled.
-    #[error("the command requires log version {needs}, but the enabled version is {on}")]
+    #[error(
+        "the command requires log format version {needs}, but the cluster has enabled only version {on}: finalize the cluster upgrade first"
+    )]
     VersionNotEnabled {
         /// The oldest version of the log format that supports the command.
         needs: u16,
@@ -126,7 +128,7 @@ pub enum ReadError {
     #[error("shard {0} has no reachable leader")]
     NoLeader(ShardId),
     /// This node has no replica of the shard.
-    #[error("no local replica of shard {0}")]
+    #[error("this node has no replica of shard {0}")]
     NoReplica(ShardId),
     /// The local replica did not catch up within the deadline.
     #[error("the local replica of shard {0} did not catch up in time")]
@@ -143,7 +145,7 @@ pub enum MembershipError {
     #[error("shard {0} has no reachable leader")]
     NoLeader(ShardId),
     /// The node is not a member of the cluster or shard.
-    #[error("node {0} is not a member")]
+    #[error("node {0} is not a member of the cluster or shard")]
     UnknownNode(NodeId),
     /// The node could not be reached or could not open its replicas. Holds the node and the cause.
     #[error("node {0} is unavailable: {1}")]
@@ -153,7 +155,7 @@ pub enum MembershipError {
     Incompatible(NodeId, String),
     /// The change was rejected because the shard would have too few voters, or too few responsive ones, to keep a
     /// quorum safely.
-    #[error("shard {shard}: the change would put the quorum at risk: {reason}")]
+    #[error("shard {shard}: the membership change would put the quorum at risk: {reason}")]
     QuorumAtRisk {
         /// The shard whose quorum would be at risk.
         shard: ShardId,
@@ -162,7 +164,7 @@ pub enum MembershipError {
     },
     /// The change did not finish in time. Repeat the request to resume it. Holds the shard and the most recent reason
     /// for the delay.
-    #[error("shard {0}: the change timed out: {1}")]
+    #[error("shard {0}: the membership or leadership change timed out: {1}")]
     Timeout(ShardId, String),
     /// A node's build is too old to support the cluster's current or requested log format version.
     #[error("shard {shard}: {reason}")]

@@ -42,7 +42,12 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
     let in_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
     match fs::read_to_string(&file) {
         Ok(text) => {
-            let invalid = |_| in_file(io::Error::new(io::ErrorKind::InvalidData, "not a format number"));
+            let invalid = |_| {
+                in_file(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the file does not contain a valid data format version number",
+                ))
+            };
             text.trim().parse().map(Some).map_err(invalid)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -107,6 +112,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "").unwrap();
         let error = prepare_data_dir(dir.path(), 2).unwrap_err().to_string();
-        assert!(error.contains("not a format number"), "{error}");
+        assert!(
+            error.contains("the file does not contain a valid data format version number"),
+            "{error}"
+        );
     }
 }

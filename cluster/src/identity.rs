@@ -53,7 +53,7 @@ impl Identity {
                 let unreadable = |what: String| {
                     io::Error::new(
                         io::ErrorKind::InvalidData,
-                        format!("cannot read the identity file: {what}"),
+                        format!("cannot read the node's identity file: {what}"),
                     )
                 };
                 let content = checked(&bytes).map_err(unreadable)?;

@@ -52,7 +52,7 @@ impl Replica {
                 ChangeFrame::Switch(to) => self.checkpoint(to).await,
             }
         };
-        let failed = ChangeResponse::Failed("the change was not committed in time".into());
+        let failed = ChangeResponse::Failed("the membership change was not committed in time".into());
         tokio::time::timeout(STEP, change).await.unwrap_or(failed)
     }
 
@@ -158,7 +158,10 @@ impl Replica {
             return ChangeResponse::QuorumAtRisk(reason);
         }
         if left.len() < SAFE_VOTERS && answering.contains(&old.0) {
-            let reason = format!("{} voters would remain, fewer than {SAFE_VOTERS}", left.len());
+            let reason = format!(
+                "only {} voting nodes would remain, but at least {SAFE_VOTERS} are required",
+                left.len()
+            );
             return ChangeResponse::QuorumAtRisk(reason);
         }
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([old.0]));
@@ -205,7 +208,10 @@ impl Replica {
     async fn step_down(&self, old: NodeId) -> ChangeResponse {
         let (_, voters) = self.member_sets();
         if voters.len() <= SAFE_VOTERS {
-            let reason = format!("{} voters would remain, fewer than {SAFE_VOTERS}", voters.len() - 1);
+            let reason = format!(
+                "only {} voting nodes would remain, but at least {SAFE_VOTERS} are required",
+                voters.len() - 1
+            );
             return ChangeResponse::QuorumAtRisk(reason);
         }
         let answering = self.responsive_voters();

@@ -25,10 +25,10 @@ use crate::storage::{LogPosition, flushed};
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// The data directory does not belong to a cluster.
-    #[error("the data directory does not belong to a cluster")]
+    #[error("cannot recover from this data directory: it does not belong to a cluster")]
     NoCluster,
     /// This node has no replica of the listed shards, so recovering from it would lose their data.
-    #[error("this node has no replica of {0}, so that data would be lost: restore a backup instead")]
+    #[error("cannot recover the cluster from this node because it has no replica of {0}: restore a backup instead")]
     Partial(String),
     /// The data directory could not be opened, for example because the node is still running.
     #[error(transparent)]

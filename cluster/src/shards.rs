@@ -406,7 +406,7 @@ impl Shards {
         if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
             let (node, disk) = (config.node, known.node);
             return Err(StartError::Config(format!(
-                "this is node {node}, but the data directory belongs to node {disk}"
+                "this node is configured as node {node}, but the data directory belongs to node {disk}"
             )));
         }
         let router = Arc::new(Router::default());

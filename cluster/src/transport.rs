@@ -98,7 +98,7 @@ pub enum CallError {
     OutcomeUnknown(NodeId, String),
     /// The link has too many queued frames or pending calls. The peer's handler did not receive the frame, so it is
     /// safe to retry.
-    #[error("the link to node {0} is overloaded")]
+    #[error("the connection to node {0} is overloaded")]
     Busy(NodeId),
 }
 

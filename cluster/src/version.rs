@@ -73,7 +73,7 @@ impl std::fmt::Display for Versions {
 pub enum Unreadable {
     /// An entry or a snapshot has a version that this build does not support.
     #[error(
-        "the log has version {needs}, but this build supports {reads}: the data is kept; run a build that reads {needs}"
+        "the log has format version {needs}, but this build supports {reads}: the data is unchanged; run a build that supports version {needs}"
     )]
     Version {
         /// The log format version in which the entry or snapshot was written.
@@ -83,7 +83,7 @@ pub enum Unreadable {
     },
     /// A committed entry has a supported version, but one of its commands does not decode.
     #[error(
-        "this build cannot decode a command in log entry {index} ({reason}): the entry was not applied and the data is kept; \
+        "this build cannot decode a command in log entry {index} ({reason}): the entry was not applied and the data is unchanged; \
          run the build that wrote it or a newer one"
     )]
     Entry {
@@ -94,7 +94,7 @@ pub enum Unreadable {
     },
     /// An intact snapshot has a supported version, but its state does not decode.
     #[error(
-        "this build cannot decode the snapshot at log index {index} ({reason}): the data is kept; \
+        "this build cannot decode the snapshot at log index {index} ({reason}): the data is unchanged; \
          run the build that wrote it or a newer one"
     )]
     Snapshot {
@@ -133,7 +133,7 @@ mod tests {
         );
         assert_eq!(
             error.to_string(),
-            "the log has version 3, but this build supports 1–2: the data is kept; run a build that reads 3"
+            "the log has version 3, but this build supports 1–2: the data is unchanged; run a build that reads 3"
         );
         assert_eq!(Unreadable::within(&io::Error::other("else")), None);
         assert_eq!(Versions::up_to(FIRST).to_string(), "1");

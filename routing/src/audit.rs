@@ -199,13 +199,13 @@ pub enum AuditError {
         line: u64,
     },
     /// A record's content does not match its hash.
-    #[error("record {number} was modified: its content does not match its hash")]
+    #[error("audit log record {number} was modified: its content does not match its hash")]
     Changed {
         /// The number of the modified record.
         number: u64,
     },
     /// The record numbers are not consecutive.
-    #[error("record {missing} is missing: found record {found} instead")]
+    #[error("audit log record {missing} is missing: found record {found} instead")]
     Missing {
         /// The record number that was expected next.
         missing: u64,
@@ -213,7 +213,9 @@ pub enum AuditError {
         found: u64,
     },
     /// A record's `prev_hash` does not match the hash of the preceding record.
-    #[error("the hash chain is broken at record {number}: its `prev_hash` does not match the previous record")]
+    #[error(
+        "the audit log's hash chain is broken at record {number}: its `prev_hash` does not match the previous record"
+    )]
     Torn {
         /// The number of the record whose `prev_hash` does not match.
         number: u64,

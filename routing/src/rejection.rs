@@ -32,7 +32,7 @@ pub enum Rejection {
         what: String,
     },
     /// An object cannot be deleted, because other objects still refer to it.
-    #[error("{what} is still in use by {by}")]
+    #[error("cannot delete {what}: it is still in use by {by}")]
     InUse {
         /// A description of the object that was to be deleted.
         what: String,
@@ -64,7 +64,7 @@ pub enum Rejection {
         current: Epoch,
     },
     /// The offer can no longer be answered, because the conversation is assigned to another agent.
-    #[error("this offer was taken by another agent")]
+    #[error("the offered conversation was already taken by another agent")]
     OfferTaken,
     /// The offer or invitation has already ended, for example because it expired or was withdrawn.
     #[error("the offer is no longer available: {why}")]
@@ -92,7 +92,9 @@ pub enum Rejection {
     },
     /// The command arrived too early and can be retried later. For example, a timer has not expired yet, or outbound
     /// messages are rate limited.
-    #[error("the action is not due until {due_ms}, and the time is {at_ms} (Unix milliseconds)")]
+    #[error(
+        "the command arrived too early: retry at {due_ms} or later (the current time is {at_ms}, in Unix milliseconds)"
+    )]
     NotDue {
         /// The earliest time at which to retry, in Unix milliseconds.
         due_ms: u64,
@@ -100,7 +102,7 @@ pub enum Rejection {
         at_ms: u64,
     },
     /// The timer, offer or outbound message that the command refers to does not exist or is no longer pending.
-    #[error("no matching timer, offer or message is pending")]
+    #[error("the command refers to a timer, offer or outbound message that is not pending")]
     NothingOutstanding,
     /// The queue cannot admit the conversation, because it has reached its maximum length or wait time.
     #[error("the queue is full")]
@@ -141,7 +143,7 @@ pub enum Rejection {
     #[error("command schema version {0} is not supported by this build")]
     UnsupportedVersion(u16),
     /// The queue is outside its business hours, either now or at the time that a snooze would end.
-    #[error("the queue is closed{}", opens_ms.map(|ms| format!(": it opens at {ms}")).unwrap_or_default())]
+    #[error("the queue is closed{}", opens_ms.map(|ms| format!(": it opens at {ms} (Unix milliseconds)")).unwrap_or_default())]
     QueueClosed {
         /// The queue that is closed.
         queue: QueueId,
@@ -197,7 +199,7 @@ pub enum Rejection {
         received: u64,
     },
     /// A closed conversation cannot be reopened, because its queue was deleted. Apply [`crate::command::Command::Reroute`] first.
-    #[error("the queue of conversation {0} was deleted, and the conversation has not been routed to another queue")]
+    #[error("cannot reopen conversation {0}: its queue was deleted, so it must be routed to another queue first")]
     QueueDeleted(ConversationId),
 }
 

@@ -69,7 +69,7 @@ pub enum SimulationError {
     #[error("the simulation took too long and was aborted")]
     GivenUp,
     /// The queue manager produced decisions endlessly while the clock stood still. This indicates a bug in routing.
-    #[error("the queue manager never became idle at simulated time {at_ms} ms")]
+    #[error("the simulation is stuck at simulated time {at_ms} ms because routing never became idle; this is a bug")]
     NeverQuiet {
         /// The virtual time at which the simulation stalled.
         at_ms: Millis,

@@ -138,7 +138,7 @@ fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
 }
 
 fn stopped() -> io::Error {
-    io::Error::other("the log engine stopped")
+    io::Error::other("the Raft log's storage engine has stopped")
 }
 
 fn unreadable(what: String) -> io::Error {

@@ -291,7 +291,9 @@ pub(crate) fn read_head(content: &mut dyn Read, reads: Versions) -> io::Result<H
     content.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > HEAD_MAX_BYTES {
-        return Err(malformed(format!("{length} bytes exceeds the size limit")));
+        return Err(malformed(format!(
+            "its length of {length} bytes exceeds the size limit"
+        )));
     }
     let mut bytes = vec![0; length];
     content.read_exact(&mut bytes)?;
@@ -354,11 +356,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
 impl Builder {
     async fn build(&mut self) -> io::Result<Snapshot> {
-        let state = self
-            .state
-            .get_mut()
-            .take()
-            .ok_or_else(|| io::Error::other("the snapshot builder was already used"))?;
+        let state = self.state.get_mut().take().ok_or_else(|| {
+            io::Error::other("cannot build the snapshot: each snapshot builder can be used only once")
+        })?;
         let (stores, head) = (self.stores.clone(), (self.version, self.meta.clone(), self.at_ms));
         let (position, index, digest) = (position_of(&self.meta), index_of(&self.meta), self.digest);
         let started = std::time::Instant::now();
@@ -446,7 +446,9 @@ impl Machine {
                 if durable < index {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        format!("rows are durable only up to index {durable}, but the snapshot is at index {index}"),
+                        format!(
+                            "cannot install the snapshot at log index {index}: the row store has been flushed to disk only up to index {durable}"
+                        ),
                     ));
                 }
                 let mut content = self.stores.snapshots.open(position)?;

@@ -191,11 +191,11 @@ impl Inner {
             match versions {
                 Some(versions) if versions.include(to) => {}
                 Some(versions) => {
-                    let reason = format!("cannot enable version {to}: node {node} supports only {versions}");
+                    let reason = format!("cannot enable log format version {to}: node {node} supports only {versions}");
                     return Err(ChangeResponse::TooOld(reason));
                 }
                 None => {
-                    let reason = format!("node {node} did not confirm that it supports version {to}");
+                    let reason = format!("node {node} did not confirm that it supports log format version {to}");
                     return Err(ChangeResponse::Failed(reason));
                 }
             }
@@ -215,10 +215,10 @@ impl Inner {
         match self.versions_of(node).await {
             Some(versions) if versions.include(on) => Ok(()),
             Some(versions) => Err(ChangeResponse::TooOld(format!(
-                "node {node} supports only {versions}, but version {on} is enabled: upgrade that node first"
+                "node {node} supports only {versions}, but log format version {on} is enabled: upgrade that node first"
             ))),
             None => Err(ChangeResponse::Failed(format!(
-                "node {node} did not report its supported versions"
+                "node {node} did not report which log format versions it supports"
             ))),
         }
     }

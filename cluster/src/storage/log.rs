@@ -94,7 +94,7 @@ impl Drop for FlushDone {
     fn drop(&mut self) {
         let waiters = std::mem::take(&mut self.waiters);
         if let Some(shared) = self.shared.upgrade().filter(|_| !waiters.is_empty()) {
-            shared.fail(waiters, &io::Error::other("the log writer thread stopped"));
+            shared.fail(waiters, &io::Error::other("the Raft log writer thread stopped"));
         }
     }
 }
@@ -146,7 +146,7 @@ impl Shared {
         let log = inner
             .log
             .as_mut()
-            .ok_or_else(|| io::Error::other("the log is closed"))?;
+            .ok_or_else(|| io::Error::other("the Raft log is closed"))?;
         if let Some(vote) = log.log_state().vote() {
             let mark = vote.next_flush();
             log.save_vote(mark)?;
@@ -215,7 +215,7 @@ impl WalLog {
         self.change(0, false, Box::new(move |result| drop(sender.send(result))), change)?;
         receiver
             .recv()
-            .map_err(|_| io::Error::other("the log writer thread stopped"))?
+            .map_err(|_| io::Error::other("the Raft log writer thread stopped"))?
     }
 
     /// Applies a change to the log and includes it in the next flush.
@@ -233,7 +233,7 @@ impl WalLog {
         let log = inner
             .log
             .as_mut()
-            .ok_or_else(|| io::Error::other("the log is closed"))?;
+            .ok_or_else(|| io::Error::other("the Raft log is closed"))?;
         change(log).inspect_err(|error| self.stop_unless_refused(error))?;
         let flushed = super::early_if_bug_enabled(flushed);
         *shared.unflushed_bytes.lock() += bytes;
@@ -282,7 +282,7 @@ impl WalLog {
             inner
                 .log
                 .as_ref()
-                .ok_or_else(|| io::Error::other("the log is closed"))?,
+                .ok_or_else(|| io::Error::other("the Raft log is closed"))?,
         )
     }
 }
@@ -323,7 +323,9 @@ impl LogEngine for WalLog {
             let mut last = log.log_state().last().map(|last| last.0);
             for (position, _) in &entries {
                 if last.is_some_and(|last| position.index != last.index + 1 || *position <= last) {
-                    return Err(refused(format!("entry {position:?} does not follow {last:?}")));
+                    return Err(refused(format!(
+                        "cannot append to the Raft log: entry {position:?} does not follow the last entry, {last:?}"
+                    )));
                 }
                 last = Some(*position);
             }
@@ -341,7 +343,7 @@ impl LogEngine for WalLog {
             let keep = position.or(purged);
             if keep.map(|keep| keep.index) < purged.map(|purged| purged.index) {
                 return Err(refused(format!(
-                    "cannot truncate after {keep:?}: purged up to {purged:?}"
+                    "cannot truncate the Raft log after {keep:?}: it is already purged up to {purged:?}"
                 )));
             }
             if state.last().map(|last| last.0.index) <= keep.map(|keep| keep.index) {
@@ -350,11 +352,13 @@ impl LogEngine for WalLog {
             if let Some(keep) = keep.filter(|keep| Some(*keep) != purged)
                 && position_at(log, keep.index)? != Some(keep)
             {
-                return Err(refused(format!("cannot truncate after {keep:?}: no such entry")));
+                return Err(refused(format!(
+                    "cannot truncate the Raft log after {keep:?}: the entry was not found"
+                )));
             }
             if keep < state.committed().map(|committed| committed.0) {
                 return Err(refused(format!(
-                    "cannot truncate after {keep:?}: later entries are committed"
+                    "cannot truncate the Raft log after {keep:?}: later entries are committed"
                 )));
             }
             log.truncate(keep.map_or(0, |keep| keep.index + 1)).map(drop)
@@ -374,7 +378,7 @@ impl LogEngine for WalLog {
                 .is_some_and(|settled| position.index > settled.index && position < settled)
             {
                 return Err(refused(format!(
-                    "cannot purge up to {position:?}: an earlier entry has a higher committed term"
+                    "cannot purge the Raft log up to {position:?}: an earlier entry has a higher committed term"
                 )));
             }
             // The snapshot may conflict with the uncommitted tail of the log. If so, truncate the tail first.
@@ -386,7 +390,7 @@ impl LogEngine for WalLog {
             if conflicts {
                 if purged < state.committed().map(|committed| committed.0) {
                     return Err(refused(format!(
-                        "cannot purge up to {position:?}: it conflicts with committed entries"
+                        "cannot purge the Raft log up to {position:?}: it conflicts with committed entries"
                     )));
                 }
                 log.truncate(purged.map_or(0, |purged| purged.index + 1))?;
@@ -411,7 +415,7 @@ impl LogEngine for WalLog {
         let log = inner
             .log
             .as_mut()
-            .ok_or_else(|| io::Error::other("the log is closed"))?;
+            .ok_or_else(|| io::Error::other("the Raft log is closed"))?;
         let state = log.log_state();
         if state.committed().is_some_and(|committed| position <= committed.0) {
             return Ok(());

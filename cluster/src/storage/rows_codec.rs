@@ -171,11 +171,9 @@ pub(super) fn read_row(stored: &[u8]) -> io::Result<(u64, Option<&[u8]>)> {
 }
 
 pub(super) fn read_number(stored: &[u8]) -> io::Result<u64> {
-    Ok(u64::from_be_bytes(
-        stored
-            .try_into()
-            .map_err(|_| damaged("a stored applied index is not 8 bytes long"))?,
-    ))
+    Ok(u64::from_be_bytes(stored.try_into().map_err(|_| {
+        damaged("the stored index of the last applied log entry is not 8 bytes long")
+    })?))
 }
 
 pub(super) fn damaged(what: &str) -> io::Error {
@@ -274,7 +272,7 @@ pub(super) fn read_export(shard: ShardId, exported: &[u8]) -> io::Result<Vec<(Ve
         let mut whole_key = applied_key(shard).to_vec();
         whole_key.extend_from_slice(key);
         if whole_key.len() < 5 {
-            return Err(damaged("an exported row has no table"));
+            return Err(damaged("an exported row's key is too short to identify its table"));
         }
         rows.push((whole_key, stored.to_vec()));
     }

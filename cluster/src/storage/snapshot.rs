@@ -145,9 +145,12 @@ impl SnapshotStore {
     fn find(&self, position: LogPosition) -> io::Result<SnapshotInfo> {
         let published = self.inner.published.lock();
         let found = published.iter().find(|info| info.meta.position == position);
-        found
-            .cloned()
-            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no snapshot at {position:?}")))
+        found.cloned().ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("the snapshot at log position {position:?} was not found"),
+            )
+        })
     }
 
     /// Opens a reader for the state in the snapshot at `position`. If the checksum is wrong, the reader returns an

@@ -138,7 +138,7 @@ pub(super) enum ConnectError {
     Tls(#[source] std::io::Error),
     #[error("invalid peer certificate: {0}")]
     Certificate(String),
-    #[error("connection setup timed out")]
+    #[error("timed out while establishing the connection to the peer")]
     Deadline,
     #[error("the peer closed the connection during the handshake")]
     NoHello,
@@ -146,7 +146,7 @@ pub(super) enum ConnectError {
     Hello(#[from] HelloError),
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("expected a Hello frame, but received a {0:?} frame")]
+    #[error("the peer's handshake is invalid: expected a Hello frame, but received a {0:?} frame")]
     NotHello(FrameType),
     #[error("the peer rejected the connection: {0}")]
     Refused(String),
@@ -154,9 +154,9 @@ pub(super) enum ConnectError {
     OtherCluster,
     #[error("node {0} is not a member of the cluster")]
     NotAdmitted(NodeId),
-    #[error("found node {found} at the address of node {wanted}")]
+    #[error("expected node {wanted} at this address, but node {found} answered: check the node addresses")]
     OtherNode { wanted: NodeId, found: NodeId },
-    #[error("unknown link purpose {0}")]
+    #[error("the peer requested an unknown connection type ({0}): check that both nodes run compatible builds")]
     Purpose(u8),
 }
 

@@ -79,15 +79,15 @@ impl FrameType {
 /// An error reading or decoding a frame.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("invalid frame length of {0} bytes")]
+    #[error("the peer sent a frame with an invalid length of {0} bytes")]
     Length(u32),
-    #[error("unsupported frame schema {0} (this node supports {SCHEMA})")]
+    #[error("the peer sent a frame with schema version {0}, but this node supports version {SCHEMA}")]
     Schema(u16),
-    #[error("unknown frame type {0}")]
+    #[error("the peer sent a frame of unknown type {0}")]
     Type(u8),
-    #[error("the frame's reserved byte is {0}, expected 0")]
+    #[error("the peer sent an invalid frame: the reserved header byte is {0}, but must be 0")]
     Reserved(u8),
-    #[error("connection closed in the middle of a frame")]
+    #[error("the connection to the peer closed in the middle of a frame")]
     Cut,
     #[error(transparent)]
     Io(#[from] std::io::Error),
@@ -429,11 +429,23 @@ mod tests {
             wire[at] = byte;
             FrameReader::new(&wire[..]).read_frame().await.unwrap_err().to_string()
         };
-        assert_eq!(wrong(0, 13).await, "invalid frame length of 13 bytes");
-        assert_eq!(wrong(3, 255).await, "invalid frame length of 4278190098 bytes");
-        assert_eq!(wrong(4, 2).await, "unsupported frame schema 2 (this node supports 1)");
-        assert_eq!(wrong(6, 77).await, "unknown frame type 77");
-        assert_eq!(wrong(7, 1).await, "the frame's reserved byte is 1, expected 0");
+        assert_eq!(
+            wrong(0, 13).await,
+            "the peer sent a frame with an invalid length of 13 bytes"
+        );
+        assert_eq!(
+            wrong(3, 255).await,
+            "the peer sent a frame with an invalid length of 4278190098 bytes"
+        );
+        assert_eq!(
+            wrong(4, 2).await,
+            "the peer sent a frame with schema version 2, but this node supports version 1"
+        );
+        assert_eq!(wrong(6, 77).await, "the peer sent a frame of unknown type 77");
+        assert_eq!(
+            wrong(7, 1).await,
+            "the peer sent an invalid frame: the reserved header byte is 1, but must be 0"
+        );
     }
 
     #[tokio::test]

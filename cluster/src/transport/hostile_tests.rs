@@ -142,9 +142,12 @@ async fn protocol_violation_closes_the_connection_with_a_reason() {
     let oversized = ((FRAME_MAX_BYTES + HEADER_BYTES) as u32).to_le_bytes();
     let misplaced = Frame::control(FrameType::Reply, 1, "x").to_bytes();
     let broken: [(&[u8], &str); 4] = [
-        (&unknown_type, "frame type 99"),
-        (&unknown_schema, "frame schema 2"),
-        (&oversized, "invalid frame length of 8388626 bytes"),
+        (&unknown_type, "frame of unknown type 99"),
+        (&unknown_schema, "frame with schema version 2"),
+        (
+            &oversized,
+            "the peer sent a frame with an invalid length of 8388626 bytes",
+        ),
         (&misplaced, "unexpected Reply frame"),
     ];
     for (count, (bytes, why)) in (1..).zip(broken) {

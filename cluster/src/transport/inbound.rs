@@ -310,7 +310,7 @@ impl<'a> Serving<'a> {
                     if silent_ticks > times.silent_ticks { Err(End::Broken("the peer stopped responding".into())) } else { Ok(()) }
                 }
                 _ = &mut *write => Err(End::Closed),
-                () = cut.cancelled() => Err(End::Broken("a newer connection replaced this one, or the node is no longer admitted".into())),
+                () = cut.cancelled() => Err(End::Broken("a newer connection replaced this one, or the peer is no longer a cluster member".into())),
                 () = self.inbound.stop.cancelled() => {
                     self.outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
                     let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
@@ -370,7 +370,7 @@ impl<'a> Serving<'a> {
             Some(body) => Frame::control(
                 FrameType::Failed,
                 call,
-                format!("a reply of {} bytes is too large", body.len()),
+                format!("a reply of {} bytes is too large to send", body.len()),
             ),
             None => Frame::control(
                 FrameType::Failed,

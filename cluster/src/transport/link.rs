@@ -134,7 +134,7 @@ impl Link {
             let _forget = forget;
             match timeout_at(deadline, answered).await {
                 Ok(Ok(result)) => result,
-                Ok(Err(_)) => Err(CallError::OutcomeUnknown(peer, "the link was closed".into())),
+                Ok(Err(_)) => Err(CallError::OutcomeUnknown(peer, "the connection was closed".into())),
                 Err(_) => Err(CallError::OutcomeUnknown(peer, "the request timed out".into())),
             }
         }
@@ -158,7 +158,7 @@ impl Link {
         let peer = self.peer;
         if frame.body.len() > FRAME_MAX_BYTES {
             let reason = format!(
-                "a frame of {} bytes is too large (limit {FRAME_MAX_BYTES})",
+                "a frame of {} bytes is too large (the limit is {FRAME_MAX_BYTES} bytes)",
                 frame.body.len()
             );
             return Err(CallError::Unreachable(peer, reason));
@@ -176,7 +176,7 @@ impl Link {
         let call = frame.call;
         up.outbox.push(frame).map_err(|error| match error {
             NotQueued::Full => CallError::Busy(peer),
-            NotQueued::Closed => CallError::Unreachable(peer, "the link is closing".into()),
+            NotQueued::Closed => CallError::Unreachable(peer, "the connection is closing".into()),
         })?;
         if let Some(answer) = answer {
             up.open.insert(call, answer);
@@ -266,7 +266,7 @@ impl Link {
         }
         self.go_down(
             CallError::Unreachable(self.peer, "not a known peer".into()),
-            "this node closed the link",
+            "this node closed the connection",
         );
     }
 

@@ -386,7 +386,7 @@ async fn wrong_node_at_the_peer_address_is_rejected() {
     one.set_peers(peer(NodeId(3), two.local_addr()));
     let probed = one.probe(NodeId(3)).await;
     assert!(
-        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("found node 2 at")),
+        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("but node 2 answered")),
         "{probed:?}"
     );
     assert!(matches!(

@@ -53,7 +53,7 @@ async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
         let Err(MembershipError::TooOld { reason, .. }) = &refused else {
             panic!("{refused:?}");
         };
-        assert_eq!(reason, "cannot enable version 2: node 3 supports only 1");
+        assert_eq!(reason, "cannot enable log format version 2: node 3 supports only 1");
     }
     replace(&mut cluster, 3, Versions::up_to(2)).await;
     assert_eq!(cluster.shards(2).enable_version(None).await.unwrap(), 2);

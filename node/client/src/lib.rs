@@ -147,10 +147,12 @@ pub enum ClientError {
         detail: String,
     },
     /// The client was closed or its token was rejected. The command may or may not have taken effect.
-    #[error("the client stopped before the command was acknowledged")]
+    #[error("the client stopped before the command was acknowledged, so the command may or may not have been applied")]
     Ended,
     /// The command was not sent because too many earlier commands are still unacknowledged.
-    #[error("too many unacknowledged commands (the limit is {COMMANDS_WAITING_MAX})")]
+    #[error(
+        "too many unacknowledged commands (the limit is {COMMANDS_WAITING_MAX}): wait for earlier commands to complete"
+    )]
     TooMany,
 }
 

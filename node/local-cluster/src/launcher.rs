@@ -214,7 +214,7 @@ impl LocalCluster {
         let LocalNode { mut ports, place, .. } = self
             .nodes
             .remove(&id)
-            .with_context(|| format!("there is no node {id}"))?;
+            .with_context(|| format!("node {id} was not found in the local cluster"))?;
         ports.cluster = match place.is_elsewhere() {
             true => ports.cluster + 1,
             false => ports::reserve()?.port(),
@@ -407,7 +407,9 @@ filter = "{log}"
     }
 
     fn node(&self, id: u64) -> Result<&LocalNode> {
-        self.nodes.get(&id).with_context(|| format!("there is no node {id}"))
+        self.nodes
+            .get(&id)
+            .with_context(|| format!("node {id} was not found in the local cluster"))
     }
 
     /// Returns the base URL of a node's public API.
@@ -464,11 +466,14 @@ filter = "{log}"
         if let Some(body) = body {
             request = request.json(body);
         }
-        let response = request.send().await.with_context(|| format!("{method} {url}"))?;
+        let response = request
+            .send()
+            .await
+            .with_context(|| format!("the request {method} {url} failed"))?;
         let status = response.status();
         let text = response.text().await?;
         if !status.is_success() {
-            bail!("{method} {path}: {status}: {text}");
+            bail!("{method} {path} failed with status {status}: {text}");
         }
         Ok(serde_json::from_str(&text).unwrap_or(Value::Null))
     }
@@ -594,14 +599,14 @@ filter = "{log}"
             while !self.answers(id, path).await {
                 if !self.running().contains(&id) {
                     bail!(
-                        "node {id} exited; last lines of {}:\n{}",
+                        "node {id} exited unexpectedly; last lines of {}:\n{}",
                         self.log_file(id).display(),
                         self.log_tail(id)
                     );
                 }
                 if Instant::now() > until {
                     bail!(
-                        "node {id} did not pass {path} within {within:?}; last lines of its log:\n{}",
+                        "node {id} did not pass the health check {path} within {within:?}; last lines of its log:\n{}",
                         self.log_tail(id)
                     );
                 }
@@ -635,7 +640,7 @@ filter = "{log}"
     fn node_mut(&mut self, id: u64) -> Result<&mut LocalNode> {
         self.nodes
             .get_mut(&id)
-            .with_context(|| format!("there is no node {id}"))
+            .with_context(|| format!("node {id} was not found in the local cluster"))
     }
 }
 

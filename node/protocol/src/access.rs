@@ -191,7 +191,7 @@ pub enum Denied {
     #[error("not permitted: {0}")]
     Forbidden(&'static str),
     /// An agent's request lacks the required epoch, the number that identifies their current offer or assignment.
-    #[error("agents must specify the `epoch` of the offer or assignment")]
+    #[error("`epoch` is missing: agents must send the `epoch` value that they received with the offer or assignment")]
     EpochMissing,
 }
 

@@ -92,7 +92,7 @@ impl Login {
             (!fits).then(|| {
                 (
                     *field,
-                    format!("the value must be 1 to {LOGIN_TEXT_MAX_BYTES} bytes long"),
+                    format!("`{field}` must be 1 to {LOGIN_TEXT_MAX_BYTES} bytes long"),
                 )
             })
         };
@@ -101,7 +101,7 @@ impl Login {
         texts
             .iter()
             .find_map(text)
-            .or_else(|| too_many.map(|(field, _)| (*field, format!("at most {GROUPS_MAX} groups are allowed"))))
+            .or_else(|| too_many.map(|(field, _)| (*field, format!("`{field}` can list at most {GROUPS_MAX} groups"))))
             .or_else(|| {
                 (!is_safe).then(|| {
                     (

@@ -80,7 +80,7 @@ pub(crate) fn editable(row: &Conversation) -> Result<(), Rejection> {
     }
 }
 
-/// Checks that a length or a count does not exceed `max`. `what` names the value in the rejection.
+/// Checks that a size or a count does not exceed `max`. `what` names the value in the rejection.
 pub(crate) fn at_most(what: &str, is: usize, max: usize) -> Result<(), Rejection> {
     within(what, is as u64, max as u64)
 }
@@ -96,6 +96,14 @@ pub(crate) fn within(what: &str, is: u64, max: u64) -> Result<(), Rejection> {
     })
 }
 
+/// Checks that a string of `bytes` bytes is at most `max` bytes long. `what` names the string in the rejection.
+pub(crate) fn length(what: &str, bytes: usize, max: usize) -> Result<(), Rejection> {
+    if bytes <= max {
+        return Ok(());
+    }
+    at_most(&format!("{what} length in bytes"), bytes, max)
+}
+
 /// Checks that a name is not empty and is at most [`limits::NAME_MAX_BYTES`] bytes long.
 pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
     if text.is_empty() {
@@ -106,7 +114,7 @@ pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
 
 /// Checks that a string, which may be empty, is at most [`limits::NAME_MAX_BYTES`] bytes long.
 pub(crate) fn text(what: &str, text: &str) -> Result<(), Rejection> {
-    at_most(what, text.len(), limits::NAME_MAX_BYTES)
+    length(what, text.len(), limits::NAME_MAX_BYTES)
 }
 
 pub(crate) fn duration(what: &str, ms: u64) -> Result<(), Rejection> {
@@ -126,13 +134,9 @@ pub(crate) fn level(level: u8) -> Result<(), Rejection> {
 
 pub(crate) fn customer(customer: &CustomerId) -> Result<(), Rejection> {
     if customer.0.is_empty() {
-        return Err(invalid("customer", "must not be empty"));
+        return Err(invalid("customer", "the customer ID must not be empty"));
     }
-    at_most(
-        "length of the customer ID",
-        customer.0.len(),
-        limits::CUSTOMER_MAX_BYTES,
-    )
+    length("customer ID", customer.0.len(), limits::CUSTOMER_MAX_BYTES)
 }
 
 pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
@@ -202,10 +206,10 @@ pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
         limits::EXPLAINED_PREDICATES,
     )?;
     for (predicate, _) in &why.removed {
-        at_most("predicate", predicate.len(), 2 * limits::NAME_MAX_BYTES)?;
+        length("predicate name", predicate.len(), 2 * limits::NAME_MAX_BYTES)?;
     }
-    at_most(
-        "length of the tie-break description",
+    length(
+        "tie-break description",
         why.tie_break.len(),
         limits::EXPLANATION_TEXT_MAX_BYTES,
     )
@@ -239,7 +243,11 @@ pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<()
 /// Checks the size limits on selectors (conditions on agent attributes): their number, and the size of their attribute
 /// names and values.
 fn selectors(given: &[Selector]) -> Result<(), Rejection> {
-    at_most("number of selectors", given.len(), limits::SELECTORS_MAX)?;
+    at_most(
+        "number of agent attribute selectors",
+        given.len(),
+        limits::SELECTORS_MAX,
+    )?;
     for selector in given {
         let values = match &selector.test {
             SelectorTest::Equals(value) | SelectorTest::NotEquals(value) => std::slice::from_ref(value),
@@ -263,9 +271,9 @@ pub(crate) fn attribute(key: &str, value: Option<&Value>) -> Result<(), Rejectio
     if key.is_empty() {
         return Err(invalid("attribute key", "must not be empty"));
     }
-    at_most("attribute key", key.len(), limits::ATTRIBUTE_KEY_MAX_BYTES)?;
+    length("attribute key", key.len(), limits::ATTRIBUTE_KEY_MAX_BYTES)?;
     match value {
-        Some(Value::Text(text)) => at_most("attribute value", text.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES),
+        Some(Value::Text(text)) => length("attribute value", text.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES),
         Some(Value::Decimal(decimal)) if !decimal.is_normal() => Err(invalid(
             "attribute value",
             "the decimal is not normalized: it has trailing zeros or an unsupported number of decimal places",

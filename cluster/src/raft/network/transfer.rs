@@ -154,7 +154,9 @@ async fn send_all(
 ) -> Result<TransferResponse, StreamingError<TypeConfig>> {
     let links = route.links;
     let SnapshotFile::Stored { position } = snapshot.snapshot else {
-        return Err(local_error(io::Error::other("only a published snapshot can be sent")));
+        return Err(local_error(io::Error::other(
+            "cannot send the snapshot because it has not been saved to the snapshot store",
+        )));
     };
     let index = position.index;
     let started = tokio::time::Instant::now();
@@ -298,7 +300,9 @@ impl Receiver {
                     .get(&from)
                     .is_some_and(|arriving| arriving.number == number);
                 if !known {
-                    return Err(io::Error::other("unknown snapshot transfer"));
+                    return Err(io::Error::other(
+                        "the snapshot transfer was not found on the receiving node",
+                    ));
                 }
                 rows.import(shard, &bytes)?;
                 Ok(TransferResponse::Continue(0))
@@ -306,7 +310,8 @@ impl Receiver {
             TransferFrame::Chunk { number, bytes } => {
                 let mut all = self.arriving.lock();
                 let arriving = all.get_mut(&from).filter(|arriving| arriving.number == number);
-                let arriving = arriving.ok_or_else(|| io::Error::other("unknown snapshot transfer"))?;
+                let arriving = arriving
+                    .ok_or_else(|| io::Error::other("the snapshot transfer was not found on the receiving node"))?;
                 arriving.spool.write_all(&bytes)?;
                 Ok(TransferResponse::Continue(0))
             }
@@ -324,7 +329,8 @@ impl Receiver {
     ) -> io::Result<TransferResponse> {
         let arrived = self.arriving.lock().remove(&from);
         let arrived = arrived.filter(|arrived| arrived.number == number && arrived.index == index_of(&meta));
-        let arrived = arrived.ok_or_else(|| io::Error::other("unknown snapshot transfer"))?;
+        let arrived =
+            arrived.ok_or_else(|| io::Error::other("the snapshot transfer was not found on the receiving node"))?;
         let Some(raft) = raft else {
             self.store(&meta, arrived.spool).await?;
             return Ok(TransferResponse::Continue(arrived.index));

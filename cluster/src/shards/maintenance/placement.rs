@@ -270,7 +270,7 @@ impl Inner {
             return Ok(());
         }
         if !self.resyncs.begin(shard) {
-            return Err("the replica is being built or deleted".to_owned());
+            return Err("the node's replica of the shard is still being built or deleted".to_owned());
         }
         let held = self.identity.change(|known| known.remote_shards.remove(&shard));
         self.resyncs.end(shard);
@@ -289,11 +289,15 @@ impl Inner {
         // The requester's view of the membership may be stale.
         let leader = match led(&self.all_hosted().await).remove(&shard) {
             Some((leader, members)) if !members.has(self.node) => leader,
-            Some(_) => return Err("the node is still a member of the shard".to_owned()),
-            None => return Err("no leader reported the shard's members".to_owned()),
+            Some(_) => return Err("cannot delete the replica: the node is still a member of the shard".to_owned()),
+            None => {
+                return Err(
+                    "cannot delete the replica: the shard's member list could not be obtained from a leader".to_owned(),
+                );
+            }
         };
         if !self.resyncs.begin(shard) {
-            return Err("the replica is being built or deleted".to_owned());
+            return Err("the node's replica of the shard is still being built or deleted".to_owned());
         }
         // Persist the decision first, so that the next start completes the removal after a crash.
         if let Err(error) = self.identity.change(|known| known.remote_shards.insert(shard)) {

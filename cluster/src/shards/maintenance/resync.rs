@@ -221,7 +221,7 @@ impl Inner {
     async fn request_resync(&self, shard: ShardId) -> io::Result<()> {
         let leader = self
             .leader_elsewhere(shard)
-            .ok_or_else(|| io::Error::other("no leader is known"))?;
+            .ok_or_else(|| io::Error::other("the shard has no known leader to copy the replica from"))?;
         let question = pack(shard, &());
         let asked = self.transport.call(
             leader,
@@ -242,7 +242,7 @@ impl Inner {
     /// not the leader.
     pub(crate) async fn resync_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
         let replica = self.replica(shard).filter(|replica| self.leads(replica));
-        let replica = replica.ok_or("not the leader")?;
+        let replica = replica.ok_or("this node is not the shard's leader")?;
         // The snapshot must cover every entry that the peer has purged from its log.
         let applied = replica.mark.borrow().index;
         let snapshot = replica.fresh_snapshot(applied).await?;
@@ -270,6 +270,6 @@ impl Replica {
             }
         }
         let snapshot = self.raft.get_snapshot().await.map_err(|error| error.to_string())?;
-        snapshot.ok_or_else(|| "no snapshot exists".to_owned())
+        snapshot.ok_or_else(|| "the leader has no snapshot to send".to_owned())
     }
 }

@@ -29,7 +29,10 @@ fn read_header<const N: usize>(mut from: impl Read, mark: &[u8], what: &str) -> 
     from.read_exact(&mut header)?;
     let stored = u32::from_be_bytes(array(&header[N - 4..]));
     if !header.starts_with(mark) || stored != crc32fast::hash(&header[..N - 4]) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("damaged {what}")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("damaged {what} in the Raft log"),
+        ));
     }
     Ok(header)
 }

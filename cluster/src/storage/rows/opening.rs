@@ -175,7 +175,7 @@ fn open_existing(path: &Path) -> io::Result<(sled::Db, BTreeMap<ShardId, u64>)> 
         // Not reported as damage, because an older build must not quarantine a newer store.
         return Err(io::Error::new(
             io::ErrorKind::Unsupported,
-            format!("unsupported row store schema {schema:?}"),
+            format!("the row store has schema version {schema:?}, which this build does not support"),
         ));
     }
     let applied = read_applied(&db)?;

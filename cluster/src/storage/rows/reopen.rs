@@ -58,7 +58,7 @@ impl ReopenedRows {
                     *self.open.write() = Some(held);
                     return Err(io::Error::new(
                         io::ErrorKind::ResourceBusy,
-                        "the row store is still in use",
+                        "cannot reopen the row store while it is still in use",
                     ));
                 }
             }

@@ -100,7 +100,9 @@ impl Content {
                 let mut last = self.last;
                 for (position, _) in entries {
                     if last.is_some_and(|last| position.index != last.index + 1 || *position <= last) {
-                        return refused(format!("entry {position:?} does not follow {last:?}"));
+                        return refused(format!(
+                            "cannot append to the Raft log: entry {position:?} does not follow the last entry, {last:?}"
+                        ));
                     }
                     last = Some(*position);
                 }
@@ -110,7 +112,7 @@ impl Content {
                 let index = |position: Option<LogPosition>| position.map(|position| position.index);
                 if index(keep) < index(self.purged) {
                     return refused(format!(
-                        "cannot truncate after {keep:?}: purged up to {:?}",
+                        "cannot truncate the Raft log after {keep:?}: it is already purged up to {:?}",
                         self.purged
                     ));
                 }
@@ -119,19 +121,19 @@ impl Content {
                 }
                 let is_held = keep.is_none_or(|keep| self.position_at(keep.index) == Some(keep));
                 if (keep != self.purged && !is_held) || keep < self.committed {
-                    return refused(format!("cannot truncate after {keep:?}"));
+                    return refused(format!("cannot truncate the Raft log after {keep:?}"));
                 }
             }
             Change::Purge(position) => {
                 let settled = self.purged.max(self.committed);
                 if settled.is_some_and(|settled| position.index > settled.index && *position < settled) {
                     return refused(format!(
-                        "cannot purge up to {position:?}: an earlier entry has a higher committed term"
+                        "cannot purge the Raft log up to {position:?}: an earlier entry has a higher committed term"
                     ));
                 }
                 if self.conflicts_with(*position) && self.purged < self.committed {
                     return refused(format!(
-                        "cannot purge up to {position:?}: it conflicts with committed entries"
+                        "cannot purge the Raft log up to {position:?}: it conflicts with committed entries"
                     ));
                 }
             }

@@ -41,8 +41,12 @@ impl Header {
         let membership_bytes = u32::try_from(membership.len())
             .ok()
             .filter(|bytes| *bytes <= MEMBERSHIP_MAX_BYTES);
-        let membership_bytes =
-            membership_bytes.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "membership too large"))?;
+        let membership_bytes = membership_bytes.ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the shard's member list is too large for the snapshot header",
+            )
+        })?;
         let mut header = Vec::with_capacity(FIXED_BYTES + membership.len() + 8);
         header.extend_from_slice(&MAGIC);
         header.extend_from_slice(&SCHEMA.to_be_bytes());
@@ -82,7 +86,7 @@ impl Header {
             // Not reported as damage, because an older build must not quarantine newer snapshots.
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                format!("unsupported snapshot schema {schema}"),
+                format!("the snapshot has schema version {schema}, which this build does not support"),
             ));
         }
         if u32::from_be_bytes(array(&header[10..14])) != shard.0 {

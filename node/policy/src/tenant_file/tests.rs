@@ -316,7 +316,7 @@ fn inconsistent_settings_are_rejected() {
     let cases = [
         (
             "credit = { 0 = 4, 9 = 1 }",
-            "`queue[0].credit`: a higher priority must not have a lower rate than a lower priority",
+            "`queue[0].credit`: each priority's accumulation rate must be at least that of the priority below it",
         ),
         (
             "relaxations = [{ after = \"2m\", drop = true }, { after = \"1m\", drop = true }]",

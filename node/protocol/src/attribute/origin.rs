@@ -87,7 +87,7 @@ impl Identity {
         // Rules would mistake such an attribute for a tag.
         match name.strip_prefix(STAFF).is_some_and(|name| name.starts_with(TAG)) {
             true => Err(Denied::Forbidden(
-                "an attribute cannot start with `tag.`: add a tag instead",
+                "an attribute name cannot start with `tag.`: add a tag instead",
             )),
             false => Ok(name),
         }

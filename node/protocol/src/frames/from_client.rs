@@ -525,11 +525,13 @@ impl ClientEnvelope {
             .map_err(|e| bad(None, "malformed", format!("the frame is not a JSON object: {e}")))?;
         let id = match object.remove("id") {
             None => None,
-            Some(given) => Some(
-                given
-                    .as_u64()
-                    .ok_or_else(|| bad(None, "invalid_frame", "`id` must be a non-negative integer".to_owned()))?,
-            ),
+            Some(given) => Some(given.as_u64().ok_or_else(|| {
+                bad(
+                    None,
+                    "invalid_frame",
+                    "the frame's `id` must be a non-negative integer".to_owned(),
+                )
+            })?),
         };
         match object.remove("v").map(|v| v.as_u64()) {
             Some(Some(v)) if v == u64::from(VERSION) => {}

@@ -100,7 +100,7 @@ pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result
 pub(crate) fn changed_concurrently(what: &str) -> Rejection {
     validate::invalid(
         "zones_release",
-        format!("the {what} settings changed while their times were being recomputed"),
+        format!("the {what} settings were modified during a time zone update; retry with the current settings"),
     )
 }
 
@@ -221,12 +221,16 @@ fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
 
 fn check(given: &Calendar) -> Result<(), Rejection> {
     let s = &given.settings;
-    validate::name("name", &s.name)?;
+    validate::name("calendar name", &s.name)?;
     validate::name("time_zone", &s.time_zone)?;
     validate::text("zones_release", &given.zones_release)?;
     validate::at_most("number of weekly intervals", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
     s.weekly.iter().try_for_each(weekly)?;
-    validate::at_most("number of exceptions", s.exceptions.len(), limits::EXCEPTIONS_MAX)?;
+    validate::at_most(
+        "number of calendar exceptions",
+        s.exceptions.len(),
+        limits::EXCEPTIONS_MAX,
+    )?;
     s.exceptions.iter().try_for_each(exception)?;
     validate::at_most("number of open intervals", given.hours.len(), limits::OPEN_HOURS_MAX)?;
     let mut last_ms = None;
@@ -234,11 +238,11 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
         if from_ms >= to_ms {
             return Err(validate::invalid(
                 "hours",
-                format!("interval {from_ms}–{to_ms} must end after it starts"),
+                format!("the open interval {from_ms}–{to_ms} must end after it starts"),
             ));
         }
         if last_ms.is_some_and(|last_ms| last_ms >= *from_ms) {
-            let why = format!("interval {from_ms}–{to_ms} must start after the previous interval ends");
+            let why = format!("the open interval {from_ms}–{to_ms} must start after the previous interval ends");
             return Err(validate::invalid("hours", why));
         }
         last_ms = Some(*to_ms);
@@ -272,9 +276,9 @@ fn minutes(what: &str, from: u16, to: u16) -> Result<(), Rejection> {
 }
 
 fn exception(day: &CalendarException) -> Result<(), Rejection> {
-    validate::text("exception name", &day.name)?;
+    validate::text("calendar exception name", &day.name)?;
     validate::at_most(
-        "number of intervals in an exception",
+        "number of intervals in a calendar exception",
         day.hours.len(),
         limits::WEEKLY_HOURS_MAX,
     )?;
@@ -292,7 +296,7 @@ fn exception(day: &CalendarException) -> Result<(), Rejection> {
     if !(year && is_date) {
         let date: String = day.date.chars().take(limits::NAME_MAX_BYTES).collect();
         let why = format!("`{date}` is not a date in the format YYYY-MM-DD or MM-DD");
-        return Err(validate::invalid("exception", why));
+        return Err(validate::invalid("calendar exception", why));
     }
     day.hours
         .iter()

@@ -30,7 +30,7 @@ pub(crate) fn activate(
     note: &str,
 ) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
-    validate::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
+    validate::length("note", note.len(), limits::REMARK_MAX_BYTES)?;
     let current = d.base().policy_version();
     if let Some(expected) = expected.filter(|expected| *expected != current) {
         return Err(Rejection::StaleVersion { expected, current });
@@ -140,7 +140,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
 }
 
 fn days(starts_ms: &[Millis]) -> Result<(), Rejection> {
-    validate::at_most("number of days", starts_ms.len(), limits::OPEN_HOURS_MAX)?;
+    validate::at_most("number of day start times", starts_ms.len(), limits::OPEN_HOURS_MAX)?;
     if starts_ms.windows(2).any(|pair| pair[0] >= pair[1]) {
         return Err(validate::invalid(
             "day_starts_ms",
@@ -165,7 +165,8 @@ pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Rec
         ));
     };
     if last != first {
-        let why = format!("the list must begin with the last stored day start, {last}, but begins with {first}");
+        let why =
+            format!("the new day start times must begin with the last stored one, {last}, but begins with {first}");
         return Err(validate::invalid("starts_ms", why));
     }
     let today = known.iter().rposition(|start| *start <= d.at_ms).unwrap_or(0);

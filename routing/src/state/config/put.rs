@@ -123,8 +123,12 @@ pub(crate) fn skill(d: &mut Draft<'_>, skill: &SkillName, description: &str) -> 
 }
 
 pub(crate) fn validate_skill_text(skill: &SkillName, description: &str) -> Result<(), Rejection> {
-    validate::name("skill", &skill.0)?;
-    validate::at_most("description", description.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES)
+    validate::name("skill name", &skill.0)?;
+    validate::length(
+        "skill description",
+        description.len(),
+        limits::ATTRIBUTE_VALUE_MAX_BYTES,
+    )
 }
 
 pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Receipt, Rejection> {
@@ -191,7 +195,7 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
 }
 
 fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), Rejection> {
-    validate::name("name", &s.name)?;
+    validate::name("agent name", &s.name)?;
     if d.base().agent_named(&s.name).is_some_and(|other| other != id) {
         return Err(Rejection::AlreadyExists {
             what: format!("agent `{}`", s.name),
@@ -207,9 +211,16 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
     validate::at_most("number of queues", s.queues.len(), limits::AGENT_QUEUES_MAX)?;
     for (queue, membership) in &s.queues {
         d.queue(*queue)?;
-        validate::at_most("tier", usize::from(membership.tier), limits::RINGS_MAX)?;
+        validate::at_most(
+            "agent's tier in the queue",
+            usize::from(membership.tier),
+            limits::RINGS_MAX,
+        )?;
         if membership.weight == 0 {
-            return Err(validate::invalid("weight", "must be at least 1"));
+            return Err(validate::invalid(
+                "weight",
+                "the agent's weight in a queue must be at least 1",
+            ));
         }
     }
     validate::agent_attributes(&s.attributes)?;
@@ -225,7 +236,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
         if rate.max == 0 || rate.window_ms == 0 {
             return Err(validate::invalid(
                 "rate",
-                "the maximum and the window must both be greater than 0; omit the rate to disable the limit",
+                "the rate limit's maximum and time window must both be greater than 0; omit `rate` to disable the limit",
             ));
         }
         validate::at_most(
@@ -266,23 +277,26 @@ pub(crate) fn rules(
     validate::at_most("number of rules", rules.len(), limits::RULES_MAX)?;
     let mut names = BTreeSet::new();
     for rule in rules {
-        validate::name("rule", &rule.name)?;
+        validate::name("rule name", &rule.name)?;
         if !names.insert(&rule.name) {
             return Err(validate::invalid(
                 "rule",
                 format!("more than one rule is named `{}`", rule.name),
             ));
         }
+        validate::length("rule expression", rule.when.len(), limits::RULE_MAX_BYTES)?;
         validate::at_most(
-            "length of the rule's expression",
-            rule.when.len(),
-            limits::RULE_MAX_BYTES,
+            "number of outcomes in a routing rule",
+            rule.parts.len(),
+            limits::RULE_PARTS_MAX,
         )?;
-        validate::at_most("number of parts in a rule", rule.parts.len(), limits::RULE_PARTS_MAX)?;
         if rule.parts.iter().all(|(weight, _)| *weight == 0) {
             return Err(validate::invalid(
                 "rule",
-                format!("`{}` needs at least one part with a weight greater than 0", rule.name),
+                format!(
+                    "routing rule `{}` needs at least one outcome with a weight greater than 0",
+                    rule.name
+                ),
             ));
         }
     }
@@ -306,6 +320,6 @@ pub(crate) fn rules(
 pub(crate) fn note_change(d: &Draft<'_>, did: &str, to: &str, by: &Principal) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
     validate::name("audit action", did)?;
-    validate::at_most("length of the audit target", to.len(), limits::REMARK_MAX_BYTES)?;
+    validate::length("audit target", to.len(), limits::REMARK_MAX_BYTES)?;
     Ok(d.receipt())
 }

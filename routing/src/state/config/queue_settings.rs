@@ -34,7 +34,7 @@ pub(crate) fn check(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result
     order(&s.order)?;
     texts(s)?;
     relaxations(d, s)?;
-    validate::at_most("number of rings", s.rings.len(), limits::RINGS_MAX)?;
+    validate::at_most("number of overflow rings", s.rings.len(), limits::RINGS_MAX)?;
     s.rings.iter().try_for_each(ring)?;
     if let Some(calendar) = s.calendar {
         d.calendar(calendar)?;
@@ -132,12 +132,15 @@ fn order(order: &Order) -> Result<(), Rejection> {
         Order::LinearAging { step_ms } => validate::duration("step_ms", *step_ms),
         Order::AccumulatingPriority { rates } => {
             if rates.iter().all(|rate| *rate == 0) {
-                return Err(validate::invalid("rates", "at least one rate must be greater than 0"));
+                return Err(validate::invalid(
+                    "rates",
+                    "at least one priority must have an accumulation rate greater than 0",
+                ));
             }
             if rates.windows(2).any(|pair| pair[0] > pair[1]) {
                 return Err(validate::invalid(
                     "rates",
-                    "a higher priority must not have a lower rate than a lower priority",
+                    "each priority's accumulation rate must be at least that of the priority below it",
                 ));
             }
             Ok(())
@@ -150,29 +153,29 @@ fn order(order: &Order) -> Result<(), Rejection> {
 
 fn texts(s: &QueueSettings) -> Result<(), Rejection> {
     if let WhenFull::Offline { text } = &s.when_full {
-        validate::at_most("length of the `when_full` text", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::length("`when_full` text", text.len(), limits::BODY_MAX_BYTES)?;
     }
     if let WhenClosed::Offline { text } = &s.when_closed {
-        validate::at_most("length of the `when_closed` text", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::length("`when_closed` text", text.len(), limits::BODY_MAX_BYTES)?;
     }
-    validate::at_most(
-        "length of the `at_closing` text",
-        s.at_closing.text.len(),
-        limits::BODY_MAX_BYTES,
-    )?;
-    validate::at_most("length of the greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
+    validate::length("`at_closing` text", s.at_closing.text.len(), limits::BODY_MAX_BYTES)?;
+    validate::length("greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
     Ok(())
 }
 
 fn relaxations(d: &impl KnownIds, s: &QueueSettings) -> Result<(), Rejection> {
-    validate::at_most("number of relaxations", s.relaxations.len(), limits::RELAXATIONS_MAX)?;
+    validate::at_most(
+        "number of skill relaxation steps",
+        s.relaxations.len(),
+        limits::RELAXATIONS_MAX,
+    )?;
     let mut earlier_ms = 0;
     for step in &s.relaxations {
         validate::duration("after_ms", step.after_ms)?;
         if step.after_ms < earlier_ms {
             return Err(validate::invalid(
                 "relaxations",
-                "relaxation steps must be ordered by their delay, shortest first",
+                "skill relaxation steps must be ordered by their delay, shortest first",
             ));
         }
         earlier_ms = step.after_ms;
@@ -229,7 +232,7 @@ fn escalations(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), 
             EscalateAction::RaisePriority(to) => validate::priority(*to)?,
             EscalateAction::MoveQueue(to) => moves(d, id, "escalation", *to)?,
             EscalateAction::Close { text } => {
-                validate::at_most("length of the escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
+                validate::length("escalation text", text.len(), limits::BODY_MAX_BYTES)?;
             }
             EscalateAction::Reclassify { required, preferred } => {
                 validate::skill_requirements(d, required, preferred)?;

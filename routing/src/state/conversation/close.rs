@@ -494,7 +494,7 @@ pub(crate) fn rate(
         return Err(validate::invalid("rating", why));
     }
     if let Some(comment) = comment {
-        validate::at_most("length of the comment", comment.len(), limits::REMARK_MAX_BYTES)?;
+        validate::length("comment", comment.len(), limits::REMARK_MAX_BYTES)?;
     }
     let row = d.conversation(id)?;
     let (queue, agent) = (row.queue, row.offers.last_agent);

@@ -179,7 +179,9 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
     if seq > last {
         return Err(Rejection::Invalid {
             what: "seq".to_owned(),
-            why: format!("cannot mark entries as read beyond the last one, which is {last}"),
+            why: format!(
+                "cannot mark the conversation as read beyond its last entry, which has sequence number {last}"
+            ),
         });
     }
     let place = row.notes.read.binary_search_by_key(&reader, |(who, _)| *who);

@@ -74,11 +74,18 @@ pub(crate) fn offer_to_many(
     }
 }
 
+fn not_in_a_queue() -> Rejection {
+    Rejection::WrongState {
+        is: "not in one yet".to_owned(),
+        needs: "in a queue".to_owned(),
+    }
+}
+
 fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation, Arc<Queue>), Rejection> {
     let row = d.conversation(id)?;
     match (row.stage, row.queue) {
         (Stage::Waiting, Some(queue)) => Ok((row, d.queue(queue)?)),
-        (Stage::Waiting, None) => Err(validate::wrong_state(row, "admitted to a queue")),
+        (Stage::Waiting, None) => Err(not_in_a_queue()),
         _ => Err(validate::wrong_state(row, "waiting")),
     }
 }
@@ -223,7 +230,7 @@ pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Re
     };
     if !queue.rings_serving(row.rings).serve(membership.tier) {
         return no(&format!(
-            "the agent's tier (ring {}) is not open for this conversation",
+            "the agent is in overflow ring {}, which is not yet open for this conversation",
             membership.tier
         ));
     }
@@ -236,7 +243,7 @@ pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Re
     let attributes = &who.settings.attributes;
     if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
         return no(&format!(
-            "the agent does not match the selector on attribute `{}`",
+            "the agent does not meet the conversation's condition on attribute `{}`",
             failed.attribute
         ));
     }
@@ -265,7 +272,7 @@ fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
         Some(NoCapacity::ChannelNotServed) => "they do not handle this channel",
         Some(NoCapacity::ChannelFull) => "they have reached their conversation limit for this channel",
         Some(NoCapacity::TotalFull) => "their total capacity is fully used",
-        Some(NoCapacity::ExclusiveNeedsAll) => "the channel is exclusive and they have other work",
+        Some(NoCapacity::ExclusiveNeedsAll) => "the channel requires an agent with no other conversations",
         Some(NoCapacity::ExclusiveHeld) => "they are handling a conversation on an exclusive channel",
     };
     Err(Rejection::NoCapacity { why: why.to_owned() })
@@ -587,8 +594,11 @@ pub(crate) fn assign_manually(
 ) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
     let row = d.conversation(id)?;
-    if !row.open() || row.queue.is_none() {
+    if !row.open() {
         return Err(validate::wrong_state(row, "open"));
+    }
+    if row.queue.is_none() {
+        return Err(not_in_a_queue());
     }
     let stage = row.stage;
     if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {

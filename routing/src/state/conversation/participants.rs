@@ -109,7 +109,7 @@ pub(crate) fn invite(
         }
         (None, Some((is, until_ms))) => {
             let why = format!(
-                "the agent already has an invitation for the role `{}`, which expires at {until_ms}",
+                "the agent already has an invitation for the role `{}`, which expires at {until_ms} (Unix milliseconds)",
                 is.as_str()
             );
             return Err(not_eligible(why));
@@ -272,7 +272,7 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
     let who = d.agent(agent)?;
     if !who.settings.supervisor {
         return Err(Rejection::NotPermitted {
-            why: "only a supervisor may join without an invitation".to_owned(),
+            why: "only a supervisor may join a conversation without an invitation".to_owned(),
         });
     }
     must_be_connected(who)?;

@@ -177,21 +177,21 @@ pub(crate) fn share_ring(
     shared: bool,
     why: &str,
 ) -> Result<Receipt, Rejection> {
-    validate::at_most("length of the reason", why.len(), limits::REMARK_MAX_BYTES)?;
+    validate::length("reason", why.len(), limits::REMARK_MAX_BYTES)?;
     let row = d.queue(id)?;
     match rings(&row.settings).find(|(tier, _)| *tier == ring) {
         Some((_, RingOpens::While(_))) => {}
         Some((_, RingOpens::AfterMs(_))) => {
             return Err(validate::invalid(
                 "ring",
-                format!("ring {ring} opens after a fixed wait and cannot be opened by a queue condition"),
+                format!("overflow ring {ring} opens after a fixed wait and cannot be opened by a queue condition"),
             ));
         }
         None => {
             let last = row.settings.rings.len();
             return Err(validate::invalid(
                 "ring",
-                format!("{ring} is not between 1 and {last}, the queue's number of rings"),
+                format!("{ring} is not between 1 and {last}, the queue's number of overflow rings"),
             ));
         }
     }

@@ -59,7 +59,9 @@ impl Schedule {
 pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection> {
     let (latest_ms, at_ms) = (schedule.latest_ms(), d.at_ms);
     if latest_ms <= at_ms {
-        let why = format!("{latest_ms} is not in the future (the current time is {at_ms})");
+        let why = format!(
+            "the snooze must end in the future, but it ends at {latest_ms} and the current time is {at_ms} (Unix milliseconds)"
+        );
         return Err(validate::invalid("schedule", why));
     }
     if latest_ms - at_ms > limits::SCHEDULE_MAX_MS {
@@ -274,11 +276,7 @@ pub(crate) fn valid_contact(contact: &str) -> Result<(), Rejection> {
             "a callback requires a phone number or an address",
         ));
     }
-    validate::at_most(
-        "length of the callback number or address",
-        contact.len(),
-        limits::REMARK_MAX_BYTES,
-    )
+    validate::length("callback number or address", contact.len(), limits::REMARK_MAX_BYTES)
 }
 
 pub(crate) fn request_callback(

@@ -46,7 +46,11 @@ fn make(
     moves: &BotActions,
 ) -> Result<(), Rejection> {
     validate::owner(d, id, agent, epoch)?;
-    validate::at_most("number of messages", moves.messages.len(), MESSAGES_MAX)?;
+    validate::at_most(
+        "number of messages in the bot's reply",
+        moves.messages.len(),
+        MESSAGES_MAX,
+    )?;
     let author = Author::Agent { agent, epoch };
     for body in &moves.messages {
         message::message(d, id, &author, body)?;

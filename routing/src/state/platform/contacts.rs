@@ -22,7 +22,7 @@ pub(crate) fn update(
         validate::customer(customer)?;
         match known {
             ContactUpdate::Fields(fields) => {
-                validate::at_most("number of fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
+                validate::at_most("number of contact fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
                 for (name, value) in fields {
                     validate::attribute(name, value.as_ref())?;
                 }
@@ -32,7 +32,7 @@ pub(crate) fn update(
                 if address.is_empty() {
                     return Err(validate::invalid("address", "must not be empty"));
                 }
-                validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
+                validate::length("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
             ContactUpdate::Merge { other, .. } => others(customer, other)?,
             ContactUpdate::Feedback(feedback) => validate_feedback(&feedback.kind)?,
@@ -64,10 +64,10 @@ fn validate_feedback(kind: &FeedbackKind) -> Result<(), Rejection> {
     match kind {
         FeedbackKind::Survey { survey, comments, .. } => {
             validate::name("survey", survey.as_deref().unwrap_or_default())?;
-            validate::at_most("number of answers", comments.len(), limits::SURVEY_COMMENTS_MAX)?;
+            validate::at_most("number of survey answers", comments.len(), limits::SURVEY_COMMENTS_MAX)?;
             comments.iter().try_for_each(|(question, answer)| {
                 validate::name("question", question)?;
-                validate::at_most("length of an answer", answer.len(), limits::SURVEY_COMMENT_MAX_BYTES)
+                validate::length("survey answer", answer.len(), limits::SURVEY_COMMENT_MAX_BYTES)
             })
         }
         FeedbackKind::Order { id, currency, .. } => {

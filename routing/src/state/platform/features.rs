@@ -109,16 +109,16 @@ pub(crate) fn check(state: &FeatureState) -> Result<(), Rejection> {
     let most = limits::EXTERNAL_PARTICIPANTS_MAX;
     validate::at_most("number of external participants", external, most)?;
     for participant in &state.external_participants {
-        validate::name("name of the external participant", &participant.name)?;
+        validate::name("external participant name", &participant.name)?;
         validate::name("account", &participant.reach.account)?;
-        validate::at_most("address", participant.reach.address.len(), limits::ADDRESS_MAX_BYTES)?;
+        validate::length("address", participant.reach.address.len(), limits::ADDRESS_MAX_BYTES)?;
         validate::customer(&participant.customer)?;
     }
     if let Some(push) = &state.push_subscription {
         validate::name("account", &push.account)?;
-        validate::at_most("push endpoint", push.endpoint.len(), limits::PUSH_ENDPOINT_MAX_BYTES)?;
+        validate::length("push endpoint", push.endpoint.len(), limits::PUSH_ENDPOINT_MAX_BYTES)?;
         let longest_key = push.p256dh.len().max(push.auth.len());
-        validate::at_most("push key", longest_key, limits::PUSH_KEY_MAX_BYTES)?;
+        validate::length("push key", longest_key, limits::PUSH_KEY_MAX_BYTES)?;
     }
     state.bot.iter().try_for_each(check_bot)
 }
@@ -133,6 +133,6 @@ fn check_bot(bot: &BotState) -> Result<(), Rejection> {
     let Some(flow) = &bot.flow else { return Ok(()) };
     validate::text("flow", &flow.name)?;
     validate::text("article", flow.state.article.as_deref().unwrap_or_default())?;
-    validate::text("digest of the answers", &flow.state.answers)?;
-    validate::at_most("question", flow.state.question.len(), limits::REMARK_MAX_BYTES)
+    validate::text("answer digest", &flow.state.answers)?;
+    validate::length("question", flow.state.question.len(), limits::REMARK_MAX_BYTES)
 }

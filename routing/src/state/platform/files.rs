@@ -40,7 +40,7 @@ pub(crate) fn begin(
         d.emit(Event::FileRemoved { file, bytes });
     }
     let uploads = stored.uploads.len() + 1 - d.changes.uploads.len();
-    validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
+    validate::at_most("number of uploads in progress", uploads, limits::UPLOADS_MAX)?;
     validate::within("total size of all files in bytes", all + bytes, limits::FILES_MAX_BYTES)?;
     d.changes.files_bytes = Some(all + bytes);
     let upload = Upload {

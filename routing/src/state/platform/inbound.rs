@@ -35,7 +35,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     d.asynchronous = true;
     validate::name("account", &came.from.account)?;
     validate::body(came.body)?;
-    validate::at_most("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::length("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
     let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {
@@ -200,7 +200,7 @@ pub(crate) fn update_delivery_status(
     status: &DeliveryStatus,
 ) -> Result<Receipt, Rejection> {
     if let DeliveryStatus::Failed(why) | DeliveryStatus::Missed(why) = status {
-        validate::at_most("reason", why.len(), limits::REMARK_MAX_BYTES)?;
+        validate::length("reason", why.len(), limits::REMARK_MAX_BYTES)?;
     }
     match (find(d, sent), sent) {
         (Some((id, seq)), _) => apply_delivery_status(d, id, seq, status),

@@ -34,7 +34,7 @@ pub(crate) type Pace = (QueueId, Millis);
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
     start::validate_new_conversation(d, &who)?;
     validate::name("account", &said.to.account)?;
-    validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::length("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     validate::body(said.body)?;
     validate::duration("reply_window_ms", said.reply_window_ms)?;
     validate::duration("pace_ms", said.pace_ms)?;
@@ -83,7 +83,7 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
         recipient: Some(&start.to),
     };
     start::validate_new_conversation(d, &who)?;
-    validate::at_most("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::length("address", start.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     start.message.as_ref().map(validate::body).transpose()?;
     let account = outbox::account_of(&start.to);
     if d.resource(&account).is_none() {

@@ -28,8 +28,12 @@ pub(crate) fn change(
     note: &str,
 ) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
-    validate::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
-    validate::at_most("number of changes", changes.len(), limits::RESOURCE_CHANGES_MAX)?;
+    validate::length("note", note.len(), limits::REMARK_MAX_BYTES)?;
+    validate::at_most(
+        "number of configuration changes",
+        changes.len(),
+        limits::RESOURCE_CHANGES_MAX,
+    )?;
     let version = d.stored().resources_version + 1;
     for ResourceChange {
         resource,
@@ -82,7 +86,11 @@ pub(crate) fn change(
             body: content.as_ref().map(|content| content.body.clone()),
         })));
     }
-    validate::at_most("number of resources", d.resources().count(), limits::RESOURCES_MAX)?;
+    validate::at_most(
+        "number of configuration resources",
+        d.resources().count(),
+        limits::RESOURCES_MAX,
+    )?;
     check_dependencies(d, changes)?;
     sign_out_deleted_bots(d, changes)?;
     Ok(Receipt {
@@ -115,7 +123,7 @@ pub(crate) fn checkpoint(
     expected: u64,
     content: &Arc<str>,
 ) -> Result<Receipt, Rejection> {
-    validate::at_most("checkpoint", content.len(), limits::CHECKPOINT_MAX_BYTES)?;
+    validate::length("checkpoint", content.len(), limits::CHECKPOINT_MAX_BYTES)?;
     let row = d.resource(resource);
     let row = row.ok_or_else(|| Rejection::UnknownResource(resource.to_string()))?;
     let Checkpoint {
@@ -139,7 +147,7 @@ pub(crate) fn checkpoint(
 }
 
 fn named(resource: &ResourceId) -> Result<(), Rejection> {
-    for (what, text) in [("kind", &resource.kind), ("name", &resource.name)] {
+    for (what, text) in [("resource kind", &resource.kind), ("resource name", &resource.name)] {
         validate::name(what, text)?;
         if text.chars().any(char::is_control) {
             return Err(validate::invalid(what, "must not contain control characters"));
@@ -149,12 +157,16 @@ fn named(resource: &ResourceId) -> Result<(), Rejection> {
 }
 
 fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(), Rejection> {
-    validate::at_most(
+    validate::length(
         &resource.to_string(),
         content.body.len(),
         limits::RESOURCE_BODY_MAX_BYTES,
     )?;
-    validate::at_most("number of references", content.needs.len(), limits::RESOURCE_NEEDS_MAX)
+    validate::at_most(
+        "number of references to other configuration resources",
+        content.needs.len(),
+        limits::RESOURCE_NEEDS_MAX,
+    )
 }
 
 /// Checks that `changes` leaves no configuration resource referring to a missing queue or resource.

@@ -133,7 +133,7 @@ mod tests {
         );
         assert_eq!(
             error.to_string(),
-            "the log has version 3, but this build supports 1–2: the data is unchanged; run a build that reads 3"
+            "the log has format version 3, but this build supports 1–2: the data is unchanged; run a build that supports version 3"
         );
         assert_eq!(Unreadable::within(&io::Error::other("else")), None);
         assert_eq!(Versions::up_to(FIRST).to_string(), "1");

@@ -120,7 +120,7 @@ async fn nodes_can_roll_back_until_finalization_and_an_outdated_node_stops_after
     assert_converges(cluster, VERSION + 1, queues + 1).await;
 
     replace(cluster, 3, CURRENT).await;
-    assert_third_stops(cluster, &format!("run a build that reads {}", VERSION + 1)).await;
+    assert_third_stops(cluster, &format!("run a build that supports version {}", VERSION + 1)).await;
     put_queue(cluster, 1, queues + 2).await;
     replace(cluster, 3, NEXT).await;
     assert_converges(cluster, VERSION + 1, queues + 2).await;

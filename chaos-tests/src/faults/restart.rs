@@ -174,7 +174,7 @@ async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
     select_build(testbed, node, Build::Current)?;
     testbed.stop(node).await?;
     testbed.start_node(node)?;
-    let advice = format!("run a build that reads {NEXT_VERSION}");
+    let advice = format!("run a build that supports version {NEXT_VERSION}");
     let stopped = async |testbed: &mut Testbed| {
         let status = testbed.world.cluster.status(node).await;
         let shards = status.map(|status| status.shards).unwrap_or_default();

@@ -29,8 +29,9 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
     codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
     requests) or 503 (temporarily unavailable). A failed request changes nothing, unless the code is `outcome_unknown`. Cluster \
-    operations (`/v1/admin/cluster/…`) are the exception. They are applied shard by shard and can be incomplete after an error \
-    such as `not_finished`. Repeat the request to complete them.\n\n\
+    operations (`/v1/admin/cluster/…`) and contact erasure are exceptions. They are applied in steps and can be incomplete \
+    after an error such as `not_finished`. Repeat the request to complete them. A call recording stays stored even if its \
+    transcription fails.\n\n\
     **Idempotency.** You can safely retry a request that has an `Idempotency-Key` header on any node. The retry returns the \
     original response.";
 

@@ -189,11 +189,16 @@ fn operation_section(method: &str, path: &str, operation: &Value) -> String {
     let responses = members(&operation["responses"])
         .filter(|(status, _)| *status != "default")
         .map(|(status, response)| [status.clone(), body_of(response), description_of(response)]);
+    let summary = prose(&operation["summary"]).replace('\n', " ");
+    // The operations on resources have the same summaries for every kind.
+    let kind = path.split('/').skip_while(|segment| *segment != "resources").nth(1);
+    let kind = kind.filter(|kind| !kind.starts_with('{'));
+    let suffix = kind.map(|kind| format!(" (`{kind}`)")).unwrap_or_default();
     paragraphs(vec![
-        format!("### `{} {path}`", method.to_uppercase()),
-        prose(&operation["summary"]),
-        prose(&operation["description"]),
+        format!("### {}{suffix}", summary.trim_end_matches('.')),
+        format!("```text\n{} {path}\n```", method.to_uppercase()),
         format!("Authentication: {authentication}"),
+        prose(&operation["description"]),
         table(
             ["Parameter", "In", "Type", "Required", "Description"],
             &Vec::from_iter(parameters),

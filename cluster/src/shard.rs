@@ -298,7 +298,8 @@ impl Replica {
             }
         }
         if (before.leader, before.term) != (now.leader, now.term) {
-            tracing::info!(shard = %self.shard, leader = ?now.leader, term = now.term, "leadership changed");
+            let leader = now.leader.map(|node| node.0);
+            tracing::info!(shard = %self.shard, leader, term = now.term, "leadership changed");
             metrics::counter!("kaiwa_raft_leader_changes_total", "shard" => self.shard.to_string()).increment(1);
         }
         self.leadership.send_replace(now);

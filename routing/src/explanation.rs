@@ -241,28 +241,29 @@ fn reason(failed: &FailedPredicate, names: &impl Names) -> String {
     }
 }
 
-/// Formats the number of agents who failed each eligibility check, as in `3 are not available, 1 is at capacity`.
+/// Formats the number of agents who failed each eligibility check, as in `3 agents are at capacity`.
 fn removed(removed: &[(String, u32)]) -> String {
     let words: Vec<String> = (removed.iter())
         .map(|(predicate, count)| {
+            let agents = counted(*count, "agent");
             let (is, s) = if *count == 1 { ("is", "s") } else { ("are", "") };
             match predicate.split_once(':') {
                 Some(("skill", skill)) => {
                     let lack = if *count == 1 { "lacks" } else { "lack" };
-                    format!("{count} {lack} the skill {skill} at the required level")
+                    format!("{agents} {lack} the skill {skill} at the required level")
                 }
                 Some(("attribute", attribute)) => {
-                    format!("{count} {is} ruled out by the condition on attribute {attribute}")
+                    format!("{agents} {is} ruled out by the condition on attribute {attribute}")
                 }
                 _ => match predicate.as_str() {
-                    "presence" => format!("{count} {is} not available"),
-                    "ring" => format!("{count} {is} in an overflow ring that is not open"),
-                    "channel" => format!("{count} handle{s} only other channels"),
-                    "capacity" => format!("{count} {is} at capacity"),
-                    "rate" => format!("{count} {is} rate-limited or warming up"),
-                    "excluded" => format!("{count} recently declined, missed or lost the conversation"),
-                    "preference" => format!("{count} {is} ruled out by a reservation for another agent"),
-                    other => format!("{count} failed the check {other}"),
+                    "presence" => format!("{agents} {is} not available"),
+                    "ring" => format!("{agents} {is} in an overflow ring that is not open"),
+                    "channel" => format!("{agents} handle{s} only other channels"),
+                    "capacity" => format!("{agents} {is} at capacity"),
+                    "rate" => format!("{agents} {is} rate-limited or warming up"),
+                    "excluded" => format!("{agents} recently declined, missed or lost the conversation"),
+                    "preference" => format!("{agents} {is} ruled out by a reservation for another agent"),
+                    other => format!("{agents} failed the check {other}"),
                 },
             }
         })
@@ -350,7 +351,7 @@ mod tests {
             explain_assignment(&offer, &why, &Short),
             [
                 "agent1 was chosen from 9 members of queue queue3, using policy version 7.",
-                "Ruled out: 5 are not available, 1 lacks the skill billing at the required level.",
+                "Ruled out: 5 agents are not available, 1 agent lacks the skill billing at the required level.",
                 "Deciding factor: longest idle.",
                 "Top candidates and their scores: agent1 (30), agent2 (20).",
                 "agent1 is in overflow ring 2, which was open or shared.",
@@ -433,7 +434,7 @@ mod tests {
                 "The customer has disconnected but keeps their position in the queue.",
                 "Queue queue3 is closed.",
                 "The conversation is reserved for agent4 until 10:32:10 UTC.",
-                "No agent can take the conversation now: 2 are in an overflow ring that is not open, 1 is at capacity.",
+                "No agent can take the conversation now: 2 agents are in an overflow ring that is not open, 1 agent is at capacity.",
                 "In 12 s, the skill requirements are relaxed, making 2 more agents eligible.",
                 "agent5 has the skill billing at level 3, but level 5 is required.",
                 "agent5 has reached the limit for channel chat (3 of 3).",

@@ -74,7 +74,8 @@ impl Rates {
         );
         ensure!(
             station.stable(),
-            "the queue is unstable: lower the arrival rate below the service capacity, or set --theta"
+            "the queue is unstable: lower the arrival rate below the service capacity, or let waiting customers \
+             abandon by setting --theta, the abandonment rate (1 / mean patience)"
         );
         Ok(station)
     }

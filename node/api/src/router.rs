@@ -28,11 +28,11 @@ impl Routers {
     /// Builds the public and admin routers from the routes of `features`.
     pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
         let description = Arc::new(OpenApiSpec::new(features.to_vec()));
-        let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
+        let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>, is_public: bool| {
             let routes = features.iter().map(|feature| routes_of(&**feature));
             let routes = routes.fold(OpenApiRouter::new(), OpenApiRouter::merge);
             Router::from(routes)
-                .fallback(no_such_route)
+                .fallback(move |uri: Uri| no_such_route(uri, is_public))
                 .method_not_allowed_fallback(no_such_method)
                 .layer(Extension(Arc::clone(&description)))
                 .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
@@ -40,15 +40,20 @@ impl Routers {
                 .with_state(state.clone())
         };
         Self {
-            public: router(|feature| feature.public_routes()),
-            admin: router(|feature| feature.admin_routes()),
+            public: router(|feature| feature.public_routes(), true),
+            admin: router(|feature| feature.admin_routes(), false),
         }
     }
 }
 
-async fn no_such_route(uri: Uri) -> Problem {
+async fn no_such_route(uri: Uri, is_public: bool) -> Problem {
     let path: String = uri.path().chars().take(200).collect();
-    Problem::not_found("unknown_route", format!("no route matches {path}; see /openapi.json"))
+    let hint = if is_public && path.starts_with("/v1/admin/") {
+        "admin paths are served by the admin listener (`node.admin_listen`)"
+    } else {
+        "see /openapi.json"
+    };
+    Problem::not_found("unknown_route", format!("no route matches {path}; {hint}"))
 }
 
 async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, method: Method, uri: Uri) -> Response {

@@ -316,7 +316,7 @@ impl<'a> Reader<'a> {
             ("number", "a number", "use a number without quotes"),
             ("boolean", "a boolean", "use `true` or `false`"),
             ("array", "a list", "use [ … ]"),
-            ("object", "a table", "use { … }"),
+            ("object", "an object or table", "use { … }"),
         ];
         let wanted = TYPES.iter().find(|(kind, ..)| takes(schema, kind));
         let (_, noun, right) = wanted.unwrap_or(&("", "a valid value", ""));

@@ -130,7 +130,7 @@ impl RawValue {
             Self::Flag(flag) => format!("`{flag}`"),
             Self::Moment(moment) => format!("the date {moment}"),
             Self::List(_) => "a list".to_owned(),
-            Self::Table(_) => "a table".to_owned(),
+            Self::Table(_) => "an object or table".to_owned(),
             Self::Null | Self::Twice => "`null`".to_owned(),
         }
     }

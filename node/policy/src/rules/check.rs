@@ -229,10 +229,13 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
             };
             let first = errors.errors.first();
             let position = first.map_or(start, |error| place(error.pos));
-            let message = match when.starts_with("http") {
+            let mut message = match when.starts_with("http") {
                 true => format!("a literal URL must be quoted as a CEL string: \"'{when}'\""),
                 false => first.map_or_else(|| "invalid expression".to_owned(), |error| error.msg.clone()),
             };
+            if message.contains("token recognition error at: '=") {
+                message.push_str("; use `==` to compare values");
+            }
             return Err(RuleError::Syntax { position, message });
         }
         Err(_) => {

@@ -303,10 +303,14 @@ fn admin_key(
         }
     };
     let (key, variable) = (secret("key", mistakes), secret("key_env", mistakes));
-    let key = match (key, variable) {
-        (Some(key), None) => key,
+    let (key, field, subject) = match (key, variable) {
+        (Some(key), None) => (key, "key", "the key".to_owned()),
         (None, Some(variable)) => match environment.iter().find(|(name, _)| *name == variable) {
-            Some((_, value)) => value.clone(),
+            Some((_, value)) => (
+                value.clone(),
+                "key_env",
+                format!("the key in the environment variable {variable}"),
+            ),
             None => {
                 reader.wrong(
                     "key_env",
@@ -330,9 +334,9 @@ fn admin_key(
     if key.len() < ADMIN_KEY_MIN_BYTES {
         let right = format!("use at least {ADMIN_KEY_MIN_BYTES} random bytes");
         reader.wrong(
-            "key",
+            field,
             mistakes,
-            format!("the key is only {} bytes long", key.len()),
+            format!("{subject} is only {} bytes long", key.len()),
             right,
         );
         return None;

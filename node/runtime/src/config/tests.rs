@@ -180,6 +180,8 @@ fn admin_keys_come_from_the_file_or_a_variable_and_are_never_shown() {
 
     let all = errors_of(&text, &[]).join("\n");
     assert!(all.contains("the environment variable CI_KEY is not set"), "{all}");
+    let all = errors_of(&text, &[("CI_KEY", "sesame")]).join("\n");
+    assert!(all.contains("variable CI_KEY is only 6 bytes long"), "{all}");
     let bad = format!("{SMALLEST}[auth]\nadmin_keys = [{{ name = \"ops\", key = \"sesame\", kye = \"x\" }}]\n");
     let all = errors_of(&bad, &[]).join("\n");
     assert!(

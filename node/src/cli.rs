@@ -204,7 +204,7 @@ pub(crate) enum CliError {
     /// The tenant file is invalid.
     #[error("{0}")]
     TenantFile(#[from] TenantFileErrors),
-    /// The arguments are invalid, or an input file cannot be read.
+    /// The arguments are invalid, or an input file is unreadable or invalid.
     #[error("{0}")]
     Usage(String),
     /// The node could not be reached, or the connection failed before the response was complete.
@@ -331,11 +331,6 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
     match command {
         ConfigCommand::Check { file } => {
             let config = NodeConfig::load(&file)?;
-            print_line(&format!(
-                "{}: valid configuration for node {}",
-                file.display(),
-                config.node.id
-            ));
             match &config.tls {
                 None => print_line("note: traffic between nodes is not encrypted (`insecure_plaintext = true`)"),
                 Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
@@ -349,6 +344,11 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
             if config.auth.admin_keys.is_empty() {
                 print_line("note: no admin key is configured, so the admin API will reject every request");
             }
+            print_line(&format!(
+                "{}: valid configuration for node {}",
+                file.display(),
+                config.node.id
+            ));
         }
         ConfigCommand::Reload { admin, dry_run } => block_on(reload(&admin, dry_run))??,
         ConfigCommand::Default => print_line(reference::default_file().trim_end()),
@@ -365,8 +365,8 @@ fn certificate(which: Certificate, ends_unix_s: Result<i64, TlsError>) -> Result
         Err(TlsError::File { path, reason }) => {
             print_line(&format!("note: {path} cannot be read on this machine: {reason}"))
         }
-        Err(unusable) => return Err(CliError::Failed(unusable.into())),
-        Ok(Some((..0, words))) => return Err(CliError::Failed(anyhow::anyhow!(words))),
+        Err(unusable) => return Err(CliError::Usage(format!("{:#}", anyhow::Error::from(unusable)))),
+        Ok(Some((..0, words))) => return Err(CliError::Usage(words)),
         Ok(Some((_, words))) => print_line(&format!("note: {words}")),
         Ok(None) => {}
     }
@@ -402,6 +402,11 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
 /// Prints a line to standard output, ignoring write errors such as a closed pipe.
 fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// Formats a count with a noun that has a regular plural, such as `1 file` or `2 files`.
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Prints a value to standard output as indented JSON.

@@ -83,7 +83,7 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &rotated, "--full"]);
     assert!(done, "{said}");
     let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &rotated]);
-    assert!(done && said.contains("were not checked"), "{said}");
+    assert!(done && said.contains("did not check"), "{said}");
 
     let unrelated = Nodes::with_tenant(1, POLICY).await;
     let before = files_in(&backup);

@@ -101,9 +101,15 @@ async fn node_without_a_replica_serves_the_tenant() {
         .unwrap();
     assert!(said.contains("shard 1: entries 0 to"), "{said}");
 
+    let unknown = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "9"]).await;
+    let said = format!("{:#}", unknown.unwrap_err());
+    assert!(said.contains("members: 1, 2, 3, 4"), "{said}");
+
     // The replicas of a removed node are first moved to other nodes.
     let said = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
     assert!(said.contains("was removed from the cluster"), "{said}");
+    // Repeating a removal succeeds.
+    nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
     nodes.cluster.kill(3).unwrap();
     held_by(&nodes, &[1, 2, 4]).await;
     let ann = token("k", Role::Customer, "ann");

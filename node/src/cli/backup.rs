@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
+use ::cluster::error::StartError;
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
@@ -19,7 +20,7 @@ use routing::command::FORMAT;
 use self::store::{BackupFile, PendingFile, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
-use super::{CliError, block_on, print_line};
+use super::{CliError, block_on, counted, print_line};
 use engine::metadata::read_state;
 use engine::metadata::{METADATA_SHARD, TenantRecord};
 use engine::store::tenant_filter::TenantFilter;
@@ -154,14 +155,14 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
         if let Some((BackupInfo { index, at_ms, .. }, ())) = chain.last() {
             let (older, needed) = files.split_at(files.len() - chain.len());
             let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
-            let (count, megabytes, at) = (needed.len(), bytes.div_ceil(1 << 20), when(*at_ms));
+            let (count, kibibytes, at) = (counted(needed.len(), "file"), bytes.div_ceil(1 << 10), when(*at_ms));
             print_line(&format!(
-                "shard {shard}: verified up to entry {index}, {at}; {count} files, {megabytes} MiB"
+                "shard {shard}: verified up to entry {index}, {at}; {count}, {kibibytes} KiB"
             ));
             if !older.is_empty() {
-                let count = older.len();
+                let count = counted(older.len(), "file");
                 print_line(&format!(
-                    "shard {shard}: {count} files before the last full backup were not checked"
+                    "shard {shard}: did not check {count} before the last full backup"
                 ));
             }
         }
@@ -426,8 +427,15 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     };
     let streams = block_on(streams(&args.location, secret))??;
     let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
-    let cluster = made.map_err(|error: RestoreError| CliError::Failed(error.into()))?;
     let dir = config.node.data_dir.display();
+    let cluster = made.map_err(|error| match error {
+        RestoreError::Open(StartError::Storage(cause)) if cause.kind() == io::ErrorKind::ResourceBusy => {
+            anyhow!("{dir} is in use by another process: stop the node, and restore into an empty data directory")
+        }
+        // The message already includes its cause, so printing the error chain would repeat it.
+        RestoreError::Open(cause) => anyhow!("{cause}"),
+        other => anyhow::Error::from(other),
+    })?;
     print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
     print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())

@@ -1,11 +1,13 @@
 //! `kaiwa feed`: prints a tenant's events as JSON lines.
 
+use std::io::{self, Write};
+
 use clap::Args;
 use reqwest::Method;
 
 use super::admin::{Admin, AdminArgs};
 use super::tenant::{escaped, named};
-use super::{CliError, block_on, print_line};
+use super::{CliError, block_on};
 
 /// The long-polling timeout of each request in `--follow` mode, in seconds.
 const WAIT_S: u64 = 30;
@@ -49,7 +51,13 @@ async fn read(args: &FeedArgs) -> Result<(), CliError> {
             .call_until_done(Method::GET, &format!("{path}{}", cursor.collect::<String>()), None)
             .await?;
         let events = page["events"].as_array().map_or(&[][..], Vec::as_slice);
-        events.iter().for_each(|event| print_line(&event.to_string()));
+        let written = events.iter().try_for_each(|event| writeln!(io::stdout(), "{event}"));
+        match written {
+            Ok(()) => {}
+            // The reader has exited, as in `kaiwa feed --follow | head`.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+            Err(error) => return Err(anyhow::anyhow!("cannot write to standard output: {error}").into()),
+        }
         if events.is_empty() && !args.follow {
             return Ok(());
         }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{escaped, existing, get_with_retry, lint_file, named, parse, print_changes};
-use super::{CliError, block_on, print_json, print_line};
+use super::{CliError, block_on, counted, print_json, print_line};
 use policy::settings::PolicyBody;
 use policy::tenant_file::Named;
 use runtime::limits::POLICY_MAX_BYTES;
@@ -138,14 +138,18 @@ fn lint_command(args: &LintArgs) -> Result<(), CliError> {
         print_json(&whole)?;
     } else {
         findings.iter().for_each(|finding| print_line(&finding.to_string()));
-        print_line(&format!(
-            "{}: {errors} errors, {warnings} warnings",
-            args.file.display()
-        ));
     }
+    let summary = format!(
+        "{}: {}, {}",
+        args.file.display(),
+        counted(errors, "error"),
+        counted(warnings, "warning")
+    );
     if errors > 0 || (args.deny_warnings && warnings > 0) {
-        let what = format!("{}: {errors} errors, {warnings} warnings", args.file.display());
-        return Err(CliError::Failed(anyhow::anyhow!(what)));
+        return Err(CliError::Failed(anyhow::anyhow!(summary)));
+    }
+    if !args.json {
+        print_line(&summary);
     }
     Ok(())
 }
@@ -241,12 +245,13 @@ async fn save(of: &TenantApi, body: &Value, saving: &[(&str, String)]) -> Result
     let saved = of.admin.call_until_done(Method::PUT, &path, Some(body)).await?;
     print_changes(&saved["changes"], &print_line);
     print_findings(&saved["findings"]);
-    let changes = saved["changes"].as_array().map_or(0, Vec::len);
-    let done = match (saved["dry_run"].as_bool(), changes) {
-        _ if saved["version"].is_null() => format!("saved: {changes} changes"),
-        (Some(true), _) => format!("{changes} changes would be made to version {}", saved["version"]),
+    let count = saved["changes"].as_array().map_or(0, Vec::len);
+    let changes = counted(count, "change");
+    let done = match (saved["dry_run"].as_bool(), count) {
+        _ if saved["version"].is_null() => format!("saved: {changes}"),
+        (Some(true), _) => format!("{changes} would be made to version {}", saved["version"]),
         (_, 0) => format!("no changes; version {} is still active", saved["version"]),
-        _ => format!("version {} is now active: {changes} changes", saved["version"]),
+        _ => format!("version {} is now active: {changes}", saved["version"]),
     };
     print_line(&done);
     Ok(())

@@ -1,6 +1,7 @@
 //! `kaiwa tenant`: validates, loads, shows and exports tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
 use std::path::PathBuf;
 
 use backon::{ConstantBuilder, Retryable};
@@ -14,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
-use super::{CliError, block_on, print_json, print_line, read_file};
+use super::{CliError, block_on, counted, print_json, print_line, read_file};
 use policy::diff::Change;
 use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::resources::{KINDS, Kind};
@@ -122,8 +123,9 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
     let errors = lint_file(&file, |finding| print_line(&finding.to_string()));
     if errors > 0 && !args.force {
         let what = format!(
-            "{}: {errors} errors; nothing was changed (use --force to load the file anyway)",
-            args.file.display()
+            "{}: {}; nothing was changed (use --force to load the file anyway)",
+            args.file.display(),
+            counted(errors, "error")
         );
         return Err(CliError::Failed(anyhow::anyhow!(what)));
     }
@@ -510,9 +512,9 @@ async fn load_policy(
         .call_until_done(Method::PUT, &path, Some(&body))
         .await
         .map_err(|error| within("policy", error))?;
-    let changes = saved["changes"].as_array().map_or(0, Vec::len);
+    let changes = counted(saved["changes"].as_array().map_or(0, Vec::len), "change");
     let version = saved["version"].as_u64().map(|version| format!(" version {version}"));
-    tell(&format!("policy{}: {changes} changes", version.unwrap_or_default()));
+    tell(&format!("policy{}: {changes}", version.unwrap_or_default()));
     if dry_run {
         print_changes(&saved["changes"], tell);
     }
@@ -681,7 +683,12 @@ pub(super) async fn get_with_retry(admin: &Admin, path: &str) -> Result<Value, C
 async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
     let admin = Admin::new(args)?;
     let Some(wanted) = tenant else {
-        for row in tenants(&admin).await? {
+        let rows = tenants(&admin).await?;
+        if rows.is_empty() {
+            let hint = "run `kaiwa cluster init` if the cluster is not initialized, then `kaiwa tenant load FILE`";
+            let _ = writeln!(std::io::stderr(), "no tenants found: {hint}");
+        }
+        for row in rows {
             print_line(&format!("{}  shard {:<4} {}", row.id, row.shard, row.name));
         }
         return Ok(());

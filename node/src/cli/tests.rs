@@ -11,6 +11,19 @@ fn the_commands_are_well_formed() {
 }
 
 #[test]
+fn only_a_count_of_one_is_singular() {
+    assert_eq!(
+        [0, 1, 2].map(|count| counted(count, "file")),
+        ["0 files", "1 file", "2 files"]
+    );
+}
+
+#[test]
+fn an_expired_certificate_exits_with_code_2() {
+    assert_eq!(certificate(BETWEEN_NODES, Ok(0)).unwrap_err().exit_code(), 2);
+}
+
+#[test]
 fn durations_are_parsed_and_invalid_arguments_are_rejected() {
     let parsed = Cli::try_parse_from(["kaiwa", "demo", "--duration", "1m30s", "--port-base", "9100"]).unwrap();
     let Command::Demo(args) = parsed.command else {

@@ -260,7 +260,7 @@ pub async fn add_node(
 ///
 /// # Errors
 /// Returns `quorum_at_risk` if the removal would endanger a shard's quorum. Returns `not_finished` if the change timed
-/// out, in which case you can repeat the request.
+/// out, in which case you can repeat the request. Returns `unknown_node` if the node was never a member.
 #[utoipa::path(
     delete, path = "/v1/admin/cluster/nodes/{node}", tag = "cluster",
     params(("node" = u64, Path, description = "The ID of the node.")),
@@ -271,6 +271,20 @@ pub async fn remove_node(
     _: Administrator,
     PathParams(node): PathParams<u64>,
 ) -> Result<StatusCode, Problem> {
+    let (status, metadata) = (state.backend.status(), state.backend.metadata());
+    // A node whose removal has started or finished is still known to the metadata, so the request can be repeated.
+    let is_known = status.nodes.contains_key(&NodeId(node))
+        || metadata.nodes.contains_key(&node)
+        || metadata.placement.leaving.contains(&node)
+        || metadata.retired.contains(&node);
+    if status.cluster.is_some() && !is_known {
+        let members: Vec<String> = status.nodes.keys().map(NodeId::to_string).collect();
+        let why = format!(
+            "node {node} is not a member of the cluster (members: {})",
+            members.join(", ")
+        );
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown_node", why));
+    }
     state.backend.remove_node(NodeId(node)).await?;
     Ok(StatusCode::NO_CONTENT)
 }

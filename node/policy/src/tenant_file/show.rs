@@ -4,6 +4,11 @@ use std::fmt;
 
 use super::TenantFile;
 
+/// Formats a count with a noun that has a regular plural, such as `1 queue` or `2 queues`.
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 impl fmt::Display for TenantFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "tenant {}", self.name)?;
@@ -15,25 +20,25 @@ impl fmt::Display for TenantFile {
                     .keys()
                     .any(|id| self.queues.get(id.0 as usize - 1).is_some_and(|q| q.name == queue.name))
             });
-            writeln!(f, "  queue   {:<20} {} agents", queue.name, agents.count())?;
+            writeln!(f, "  queue   {:<20} {}", queue.name, counted(agents.count(), "agent"))?;
         }
         for agent in &self.agents {
             let role = if agent.supervisor { "supervisor" } else { "agent" };
             writeln!(
                 f,
-                "  {role:<10} {:<20} {} queues, {} skills",
+                "  {role:<10} {:<20} {}, {}",
                 agent.name,
-                agent.queues.len(),
-                agent.skills.len()
+                counted(agent.queues.len(), "queue"),
+                counted(agent.skills.len(), "skill")
             )?;
         }
         for calendar in &self.calendars {
             writeln!(
                 f,
-                "  calendar {:<19} {}, {} exceptions",
+                "  calendar {:<19} {}, {}",
                 calendar.name,
                 calendar.time_zone,
-                calendar.exceptions.len()
+                counted(calendar.exceptions.len(), "exception")
             )?;
         }
         for rule in &self.rules {

@@ -39,7 +39,7 @@ pub struct ErasureResponse {
 /// Permanently erases a contact and their conversations.
 ///
 /// This erases the messages, files and contact details stored under all of the contact's IDs. The data becomes
-/// unreadable immediately. See `docs/administrators/privacy.md` for the effect on disks and backups.
+/// unreadable immediately. The guide "Privacy, retention and GDPR" describes the effect on disks and backups.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.

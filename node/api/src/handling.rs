@@ -303,6 +303,8 @@ pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<Assig
 
 /// Accepts an offer and assigns the conversation to the calling agent.
 ///
+/// A REST client finds the offered conversation and its `epoch` in the `conversations` list of `GET /v1/me`.
+///
 /// # Errors
 /// Returns `offer_taken` if another agent accepted first, `offer_over` if the offer has ended for any other reason, and
 /// `nothing_outstanding` if no offer with this `epoch` has been made.

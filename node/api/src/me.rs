@@ -103,8 +103,13 @@ pub struct SignOutBody {}
 
 /// Signs the calling agent in.
 ///
-/// This endpoint does not open a connection, and an agent with no open connection is soon marked as disconnected.
-/// Agents can also sign in over a WebSocket connection, which avoids this.
+/// An agent who uses only REST stays signed in without renewing, until they sign out or the leader of the tenant's shard
+/// changes, for example after a restart. About six seconds after a leader change, an agent with no WebSocket connection
+/// is marked as disconnected and receives no offers. This also happens when an agent's last WebSocket connection closes.
+///
+/// A disconnected agent is signed out after their `disconnect_grace_ms` period (the presence lease, 30 seconds by
+/// default). To stay signed in, check the agent's presence with `GET /v1/me` and call this endpoint again if needed, or
+/// keep a WebSocket connection open.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer.

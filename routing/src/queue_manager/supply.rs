@@ -19,10 +19,14 @@ use crate::view::Supply;
 const RETAINED_EMPTY_PROFILES: usize = 64;
 
 impl Index {
-    /// Adds or updates an agent. `changed` is the queue manager's current event count.
+    /// Adds or updates an agent.
     ///
-    /// `reserved` yields the channel of each pending offer to the agent, and whether it counts toward the rate limit.
-    /// It is called only if the agent is new or changes profile.
+    /// `changed` is the number of events that the queue manager has processed. It is stored to detect whether the agent
+    /// changed after an offer was decided.
+    ///
+    /// `reserved` yields one pair per pending offer to the agent: the offer's channel, and whether the offer counts
+    /// toward the agent's limit on how often they receive offers. It is called only if the agent is new or moves to
+    /// another profile (a group of agents with the same routing settings).
     pub(super) fn put_supply<'a, I>(&mut self, supply: &Supply, changed: u64, reserved: impl FnOnce() -> I)
     where
         I: Iterator<Item = (&'a Channel, bool)>,

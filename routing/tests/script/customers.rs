@@ -61,7 +61,11 @@ pub(super) fn accounts(args: &mut Arguments<'_>) -> Command {
     }
 }
 
-/// Parses `write_first c1 hana@line queue=support answers=1d pace=10s text`, which starts an outbound conversation.
+/// Parses a script line that starts an outbound conversation.
+///
+/// The syntax is `write_first CONVERSATION CUSTOMER@ACCOUNT queue=QUEUE [answers=DURATION] [pace=DURATION] TEXT`.
+/// `answers` sets how long the customer has to reply (one day by default), and `pace` sets the minimum time until
+/// the queue's next outbound message.
 pub(super) fn write_first(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let conversation = names.conversation(args.next("conversation")?);
     let (customer, account) = args

@@ -81,7 +81,7 @@ fn slow_disk(world: &World, random: &mut SmallRng) {
     world.oracle.fired("disk slow");
 }
 
-/// Temporarily makes a node's disk full or its flushes fail, depending on `kind`, and then restarts the node.
+/// Injects a temporary disk fault into a node, then restarts the node. `kind` selects a full disk or failing flushes.
 async fn disk_fault(world: &World, random: &mut SmallRng, kind: &'static str) {
     let node = world.any_node(random, 0.6);
     let Some(life) = world.life(node) else {

@@ -217,7 +217,7 @@ pub async fn get_access(
 /// Disables or re-enables an agent's account.
 ///
 /// Disabling takes effect immediately. An identity provider can make the same change through SCIM (see
-/// `docs/administrators/sso.md`).
+/// the guide "Single sign-on (SSO) and SCIM").
 ///
 /// # Errors
 /// Returns `unknown_agent` if the agent does not exist.

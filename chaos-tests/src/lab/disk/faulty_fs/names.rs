@@ -14,7 +14,8 @@ pub(super) enum Change {
     Made {
         path: PathBuf,
     },
-    /// The removal of a file or directory. It is moved to the temporary path `waits` until the removal is durable.
+    /// A removed file or directory. Until the removal is durable, its contents are kept at a temporary path, which is
+    /// stored in the `waits` field.
     Removed {
         path: PathBuf,
         waits: PathBuf,

@@ -74,8 +74,10 @@ impl Connection {
         out.push(&ServerFrame::FollowingEnded { conversation });
     }
 
-    /// Reloads each conversation whose transcript delivery is paused for an access check. The check needs a state
-    /// update, which may have been lost. Called once per second.
+    /// Reloads each conversation whose transcript delivery is paused for an access check. Called once per second.
+    ///
+    /// The check needs the conversation's latest state. The engine normally pushes it, but the push can be lost, so
+    /// this requests it again.
     pub(in crate::websocket) fn ask_lost_views(&mut self) {
         let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())

@@ -136,7 +136,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(0, 31_536_000, |d, v| d.config.cluster.erasure_deadline_s = v),
         default: "86400",
         needed: false,
-        doc: "Seconds within which erased data (`docs/administrators/privacy.md`) is removed from this node's log and snapshots. 0: \
+        doc: "Seconds within which erased data is removed from this node's log and snapshots. 0: \
               at the next regular compaction, which can take months on a quiet cluster.",
     },
     Setting {

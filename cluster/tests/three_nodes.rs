@@ -108,13 +108,7 @@ async fn restarted_node_catches_up_by_log_and_by_snapshot() {
         propose_surely(&cluster.shards(1), SHARD, &next(&mut acked)).await;
     }
     let lacks = acked.len() as u64 / 2;
-    cluster
-        .wait("the log to be purged", || {
-            // Either node may be the leader.
-            let purged = |node| cluster.status(node, SHARD).purged_index > lacks;
-            (purged(1) && purged(2)).then_some(())
-        })
-        .await;
+    acked.extend(cluster.propose_until_purged(SHARD, lacks).await);
     cluster.open(3).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
     assert!(cluster.status(3, SHARD).snapshot_index > lacks);
@@ -155,7 +149,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() {
     let address = cluster.addresses()[&NodeId(4)].clone();
     cluster.shards(2).add_node(NodeId(4), address).await.unwrap();
     assert_eq!(cluster.status(2, SHARD).voters, [1, 2, 3, 4].map(NodeId));
-    cluster.shards(3).remove_node(NodeId(1)).await.unwrap();
+    cluster.remove_node(3, 1).await;
     cluster.close(1).await;
     let left = |node| cluster.status(node, SHARD).voters == [2, 3, 4].map(NodeId);
     cluster

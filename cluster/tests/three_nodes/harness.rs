@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cluster::codec::CodecError;
 use cluster::config::{Config, RaftTimeouts};
 use cluster::environment::Environment;
-use cluster::error::ProposeError;
+use cluster::error::{MembershipError, ProposeError};
 use cluster::shards::{Lane, Proposed, Service, Shards};
 use cluster::state_machine::{
     Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine, StateMachineFactory, Validator,
@@ -317,6 +317,40 @@ impl Cluster {
             leadership.ready.then_some(leader.0)
         })
         .await
+    }
+
+    /// Proposes commands until every running node has purged its log beyond `index`, and returns those commands.
+    ///
+    /// A purge needs two snapshots. A slow snapshot delays the next one, so no fixed number of commands is enough.
+    pub(crate) async fn propose_until_purged(&self, shard: ShardId, index: u64) -> Vec<String> {
+        let (started, running) = (Instant::now(), self.running());
+        let mut commands = Vec::new();
+        while running
+            .iter()
+            .any(|&node| self.status(node, shard).purged_index <= index)
+        {
+            assert!(
+                started.elapsed() < DEADLINE,
+                "timed out waiting for entry {index} to be purged"
+            );
+            let command = format!("filler{}", commands.len());
+            propose_surely(&self.shards(running[0]), shard, &command).await;
+            commands.push(command);
+        }
+        commands
+    }
+
+    /// Removes `node` through the node `via`. Retries while the leader has not heard from enough voters, as happens
+    /// briefly after an election.
+    pub(crate) async fn remove_node(&self, via: u64, node: u64) {
+        let started = Instant::now();
+        loop {
+            match self.shards(via).remove_node(NodeId(node)).await {
+                Err(MembershipError::QuorumAtRisk { .. }) if started.elapsed() < DEADLINE => {}
+                result => return result.unwrap(),
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     }
 
     pub(crate) async fn wait<T>(&self, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {

@@ -72,9 +72,7 @@ async fn a_replica_stops_at_an_undecodable_snapshot_whether_received_or_stored()
     let index = propose_surely(&cluster.shards(1), SHARD, "new").await.index;
     acked.push("new".to_owned());
     acked.extend(propose_each(&cluster.shards(1), SHARD, 3..100).await);
-    let purged = |node| cluster.status(node, SHARD).purged_index > index;
-    let both_purged = || (purged(1) && purged(2)).then_some(());
-    cluster.wait("the entry to be purged", both_purged).await;
+    acked.extend(cluster.propose_until_purged(SHARD, index).await);
 
     // The first two starts receive the snapshot from the leader. The last one finds it on its own disk.
     for is_stored in [false, false, true] {

@@ -320,7 +320,7 @@ fn inconsistent_settings_are_rejected() {
         ),
         (
             "relaxations = [{ after = \"2m\", drop = true }, { after = \"1m\", drop = true }]",
-            "`queue[0].relaxations`: relaxation steps must be ordered by their delay, shortest first",
+            "`queue[0].relaxations`: skill relaxation steps must be ordered by their delay, shortest first",
         ),
         (
             "offer_timeout = \"0s\"",

@@ -43,6 +43,7 @@ RULES = [
     "`attributes` must be a JSON object",
     "attribute key:",
     "a contact cannot be merged with itself",
+    "a queue cannot move conversations to itself",
     "already_merged",
     "no_translation",
     "no_queue",

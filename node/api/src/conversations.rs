@@ -79,6 +79,7 @@ pub struct StartBody {
     /// The queues to try in order, instead of the routing rule's queues. The conversation enters the first one that
     /// admits it. Staff only.
     #[serde(default)]
+    #[schema(max_items = 8)]
     pub queues: Vec<QueueId>,
     /// When the conversation should enter its queue. If omitted, it enters immediately.
     pub schedule: Option<ScheduledFor>,

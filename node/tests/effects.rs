@@ -76,6 +76,8 @@ const ACTOR_RESTARTS: (&str, &str) = ("kaiwa_actor_restarts_total", "actor_type=
 const CONSUMER_RESTARTS: (&str, &str) = ("kaiwa_worker_restarts_total", "worker=\"event_consumer\"");
 const EFFECT_PANICS: (&str, &str) = ("kaiwa_effect_panics_total", "");
 const SKIPPED_LLM_CALLS: (&str, &str) = ("kaiwa_effects_skipped_total", "kind=\"assistant\"");
+/// Includes the transfers that a shard supervisor requests when it exceeds its restart limit.
+const REQUESTED_TRANSFERS: (&str, &str) = ("kaiwa_raft_leadership_transfers_total", "reason=\"requested\"");
 const PENDING_EFFECTS: (&str, &str) = ("kaiwa_effects_pending", "");
 
 /// The state of the fake bot and the fake provider, including the requests that they have received.
@@ -241,7 +243,7 @@ async fn a_conversation_that_keeps_failing_affects_no_other_and_catches_up() {
         world.write(customer, 0..1).await;
         world.assert_echoed(customer, 1).await;
     }
-    let leader = world.leader().await;
+    let transfers = world.metric(REQUESTED_TRANSFERS).await;
     let conversations = world.peer.lock().conversations.clone();
     let failpoints = [
         format!("actors::conversation::{}", conversations["ann"]),
@@ -258,7 +260,8 @@ async fn a_conversation_that_keeps_failing_affects_no_other_and_catches_up() {
     world.wait("repeated failures", has_failed).await;
     world.write("eve", 1..6).await;
     world.assert_echoed("eve", 6).await;
-    assert_eq!(world.leader().await, leader);
+    // The leader may still change: the cluster rebalances leadership after 30 seconds.
+    assert_eq!(world.metric(REQUESTED_TRANSFERS).await, transfers);
     assert_eq!((world.replies("ann").len(), world.replies("bob").len()), (1, 1));
 
     for failpoint in &failpoints {

@@ -158,6 +158,10 @@ id!(
     /// The ID of a file attachment. Its text form starts with `file_`.
     FileId, "file", "file"
 );
+id!(
+    /// The ID of a sign-in session: 128 random bits, which are not a credential. Its text form starts with `ses_`.
+    SessionId, "ses", "session"
+);
 
 /// The ID of a customer, as given in the tenant's customer tokens. At most [`crate::limits::CUSTOMER_MAX_BYTES`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

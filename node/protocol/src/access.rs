@@ -28,9 +28,13 @@ use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
 
+mod permission;
 mod rights;
 mod visibility;
 
+pub use routing::ids::SessionId;
+
+pub use self::permission::{BUILT_IN_ROLES, Permission, Permissions, QueueScope, UnknownPermission, built_in_role};
 pub use self::rights::RightsVersion;
 pub use self::visibility::{MessageAuthor, Viewer, changes_assignee};
 

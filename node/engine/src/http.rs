@@ -2,4 +2,5 @@
 
 pub mod action;
 pub mod caller;
+pub mod client_address;
 pub mod input;

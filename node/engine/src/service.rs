@@ -26,6 +26,7 @@ use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::limits::REMARK_MAX_BYTES;
 use routing::settings::Classification;
+use runtime::budgets::Budgets;
 use runtime::config::AuthSettings;
 use runtime::problem::Problem;
 use runtime::rate_limit::RateLimiter;
@@ -50,6 +51,8 @@ pub struct AppState {
     pub token_claims: TokenClaims,
     /// The request rate limits of customers and agents, shared with the WebSocket gateway.
     pub rates: RateLimiter,
+    /// The budgets of anonymous visitors, shared with the WebSocket gateway.
+    pub budgets: Budgets,
     /// The evaluator of routing rules. All tenants share it and its cache of compiled rules.
     pub classifier: Arc<Classifier>,
     /// The state of each feature, by type. See [`crate::feature::Feature::install`].

@@ -37,6 +37,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use cluster::descriptors::Descriptors;
+use engine::http::client_address::ClientAddress;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -337,13 +338,9 @@ impl ListenerState {
             let answer = match listener_state.count_forwarded(from, &request, &guest) {
                 Ok(()) => {
                     let mut request = request.map(Body::new);
-                    let client_info = ClientInfo::new(&guest);
-                    if let Some(address) = client_info.address() {
-                        request
-                            .extensions_mut()
-                            .insert(runtime::rate_limit::ClientAddress(address));
-                    }
-                    request.extensions_mut().insert(client_info);
+                    let address = listener_state.proxies.resolve(from.ip(), request.headers());
+                    request.extensions_mut().insert(ClientAddress(address));
+                    request.extensions_mut().insert(ClientInfo::new(&guest));
                     Either::Left(listener_state.router.call(request))
                 }
                 Err(limit) => {

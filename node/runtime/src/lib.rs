@@ -20,6 +20,7 @@
 //! The crate holds no conversation state, makes no routing decisions and opens no listeners. The `engine` and `server`
 //! crates build those on top of it.
 
+pub mod budgets;
 pub mod cache;
 pub mod certificate;
 pub mod clock;

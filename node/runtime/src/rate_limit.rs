@@ -99,12 +99,6 @@ impl Bucket {
     }
 }
 
-/// The IP address under which a client's requests are rate limited. The listener adds it to each request's extensions.
-///
-/// IPv6 clients in the same network share one address.
-#[derive(Clone, Copy, Debug)]
-pub struct ClientAddress(pub std::net::IpAddr);
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

@@ -299,6 +299,7 @@ fn routers(
 ) -> (AppState, Router, Router) {
     let settings = GatewaySettings::from(config);
     let state = AppState {
+        budgets: runtime::budgets::Budgets::new(&config.node.trusted_proxies),
         backend: Arc::new(engine.clone()),
         authority: Arc::new(NodeAuthenticator {
             verifier: Verifier::new(&config.auth),

@@ -599,6 +599,7 @@ impl TestNode {
             authority: Arc::clone(&authority),
             token_claims: (&auth).into(),
             rates: RateLimiter::new(1_000, 10_000),
+            budgets: runtime::budgets::Budgets::new(&[]),
             classifier: Arc::default(),
             extensions: Arc::new(extensions),
         };

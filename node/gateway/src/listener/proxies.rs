@@ -22,6 +22,12 @@ impl TrustedProxies {
         self.0.iter().any(|network| network.contains(&address))
     }
 
+    /// Returns the client address of a request from `peer`. If a trusted proxy names no client, that is its own address.
+    pub(super) fn resolve(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
+        let forwarded = self.has(peer).then(|| self.client(headers)).flatten();
+        forwarded.unwrap_or(peer).to_canonical()
+    }
+
     /// Returns the client address from `X-Forwarded-For`, or `None` if the header is missing or malformed.
     ///
     /// Each proxy appends the address of its peer, so the list is read from the end up to the first untrusted address.

@@ -190,13 +190,6 @@ impl ClientInfo {
         Self(Arc::clone(conn_state))
     }
 
-    /// Returns the client address used for per-address limits, with IPv6 truncated to its /64 network.
-    ///
-    /// Returns `None` for a connection from a trusted proxy that is not attributed to a single client.
-    pub fn address(&self) -> Option<IpAddr> {
-        *self.0.counted.lock()
-    }
-
     /// Marks the connection as authenticated. The listener no longer evicts it or applies timeouts, so the caller must
     /// enforce its own.
     pub fn settled(&self) {

@@ -28,6 +28,7 @@ use routing::limits::REMARK_MAX_BYTES;
 use routing::settings::Classification;
 use runtime::budgets::Budgets;
 use runtime::config::AuthSettings;
+use runtime::egress::Egress;
 use runtime::problem::Problem;
 use runtime::rate_limit::RateLimiter;
 
@@ -55,6 +56,8 @@ pub struct AppState {
     pub budgets: Budgets,
     /// The evaluator of routing rules. All tenants share it and its cache of compiled rules.
     pub classifier: Arc<Classifier>,
+    /// The only client for addresses that a tenant or an anonymous user supplies.
+    pub egress: Egress,
     /// The state of each feature, by type. See [`crate::feature::Feature::install`].
     pub extensions: Arc<Extensions>,
 }

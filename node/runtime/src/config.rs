@@ -24,6 +24,7 @@ use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, Raw
 use tracing_subscriber::EnvFilter;
 
 use self::settings::{SECTIONS, SETTINGS, Setting};
+use crate::egress::Allowlist;
 
 /// The `[cluster]` settings, which must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -223,6 +224,8 @@ pub struct NodeConfig {
     pub limits: LimitSettings,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
+    /// The private destinations that tenants may configure (`egress.allow`).
+    pub egress: Allowlist,
     /// The log filter and output format.
     pub log: LogSettings,
     /// The settings for exporting OpenTelemetry traces.

@@ -25,6 +25,7 @@ pub mod cache;
 pub mod certificate;
 pub mod clock;
 pub mod config;
+pub mod egress;
 pub mod error;
 pub mod http_client;
 pub mod keyed_mutex;

@@ -269,6 +269,11 @@ pub fn model_call(outcome: &'static str) {
     counter!("kaiwa_llm_requests_total", "outcome" => outcome).increment(1);
 }
 
+/// Counts a destination that was refused because it is not public.
+pub fn egress_refused() {
+    counter!("kaiwa_egress_refused_total").increment(1);
+}
+
 /// Counts a webhook delivery attempt: `delivered`, `rejected`, `unavailable` or `gone`.
 pub fn webhook_attempt(outcome: &'static str) {
     counter!("kaiwa_webhook_attempts_total", "outcome" => outcome).increment(1);

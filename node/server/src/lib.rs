@@ -63,6 +63,7 @@ use parking_lot::Mutex;
 use policy::time_zones;
 use routing::command::FORMAT;
 use runtime::config::NodeConfig;
+use runtime::egress::Egress;
 use runtime::limits::ACCEPT_QUEUE;
 use runtime::shutdown::Shutdown;
 use runtime::{metrics, traces};
@@ -134,6 +135,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     let stop = CancellationToken::new();
     let admin_keys = AdminKeys::new(&config.auth.admin_keys);
     let reloader = Arc::new(Reloader {
+        egress: Egress::new(config.egress.clone()),
         file,
         running: Mutex::new(config.clone()),
         shards: engine.shards().clone(),
@@ -309,6 +311,7 @@ fn routers(
         token_claims: (&config.auth).into(),
         rates: settings.rates.clone(),
         classifier: Arc::default(),
+        egress: reloader.egress.clone(),
         extensions: Arc::new(extensions),
     };
     let sockets = NodeBackend {

@@ -1,7 +1,8 @@
 //! Reloads the node's configuration on SIGHUP or through the admin API.
 //!
 //! The file is validated as it is at startup, and an invalid file changes nothing. Certificates (for new connections),
-//! admin keys and the log filter take effect immediately. Other changes are reported and take effect at the next start.
+//! admin keys, `egress.allow` and the log filter take effect immediately.
+//! Other changes are reported and take effect at the next start.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,9 +14,11 @@ use parking_lot::Mutex;
 use protocol::status::ChangeBody;
 use runtime::config::NodeConfig;
 use runtime::config::settings::{ADMIN_KEYS, SETTINGS, Setting};
+use runtime::egress::Egress;
 use runtime::{logging, metrics};
 use tokio::signal::unix::{SignalKind, signal};
 
+const EGRESS_ALLOW: &str = "egress.allow";
 const LOG_FILTER: &str = "log.filter";
 const FILES_SECRET: &str = "files.secret_key";
 
@@ -31,6 +34,8 @@ pub struct Reloader {
     pub https: Option<TlsCertificateStore>,
     /// The keys that the admin API accepts. A reload replaces them.
     pub admin_keys: AdminKeys,
+    /// The client for outbound requests. A reload replaces its allowlist.
+    pub egress: Egress,
 }
 
 impl Reloader {
@@ -71,6 +76,8 @@ impl Reloader {
         logging::change_filter(&read.log.filter).map_err(|error| error.to_string())?;
         self.admin_keys.replace(&read.auth.admin_keys);
         running.auth.admin_keys.clone_from(&read.auth.admin_keys);
+        self.egress.set_allowlist(read.egress.clone());
+        running.egress.clone_from(&read.egress);
         for path in live {
             let value = read.given.get(path).cloned().unwrap_or_default();
             running.given.insert(path.to_owned(), value);
@@ -92,7 +99,10 @@ impl Reloader {
     fn live(&self) -> Vec<&'static str> {
         let https = ["node.api_tls_cert_file", "node.api_tls_key_file"];
         let https = https.into_iter().filter(|_| self.https.is_some());
-        [LOG_FILTER, ADMIN_KEYS].into_iter().chain(https).collect()
+        [EGRESS_ALLOW, LOG_FILTER, ADMIN_KEYS]
+            .into_iter()
+            .chain(https)
+            .collect()
     }
 }
 

@@ -601,6 +601,7 @@ impl TestNode {
             rates: RateLimiter::new(1_000, 10_000),
             budgets: runtime::budgets::Budgets::new(&[]),
             classifier: Arc::default(),
+            egress: runtime::egress::Egress::allowing_loopback(),
             extensions: Arc::new(extensions),
         };
         let Routers { public, admin } = Routers::new(&features, &state);

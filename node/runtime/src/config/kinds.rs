@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use policy::toml_input::{self, InputErrors, RawValue, Reader, Table};
 
 use super::{AdminKey, Draft, Secret};
+use crate::egress::Allowlist;
 
 /// The value type of a setting. Each variant holds a function that stores the parsed value in a [`Draft`].
 pub enum Kind {
@@ -38,6 +39,8 @@ pub enum Kind {
     Texts(fn(&mut Draft<'_>, Vec<String>)),
     /// A list of IP addresses or CIDR networks. In an environment variable, they are separated by commas.
     Networks(fn(&mut Draft<'_>, Vec<IpNet>)),
+    /// A list of IP addresses, CIDR networks or host names. In an environment variable, they are separated by commas.
+    Destinations(fn(&mut Draft<'_>, Allowlist)),
     /// A list of named keys for the admin API.
     AdminKeys(fn(&mut Draft<'_>, Vec<AdminKey>)),
 }
@@ -68,6 +71,10 @@ impl Kind {
             Self::Url(_) => "a URL without a path, such as \"https://chat.example\"".to_owned(),
             Self::Filter(_) => "a log filter, such as \"info,gateway::websocket=debug\"".to_owned(),
             Self::Texts(_) => "a list of strings".to_owned(),
+            Self::Destinations(_) => {
+                "a list of IP addresses, networks or host names, such as [\"10.1.0.0/16\", \"mail.internal\"]"
+                    .to_owned()
+            }
             Self::Networks(_) => {
                 "a list of IP addresses or networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned()
             }
@@ -85,7 +92,7 @@ impl Kind {
             Self::Integer(..) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Integer),
             Self::Flag(_) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Flag),
             Self::AdminKeys(_) => toml_input::parse_value(text).unwrap_or_else(as_text),
-            Self::Texts(_) | Self::Peers(_) | Self::Networks(_) => {
+            Self::Texts(_) | Self::Peers(_) | Self::Destinations(_) | Self::Networks(_) => {
                 let texts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
                 RawValue::List(
                     texts
@@ -118,6 +125,10 @@ impl Kind {
             (Self::Peers(set), RawValue::List(_)) => {
                 let peers = texts(value).and_then(|texts| texts.iter().map(|text| peer(text)).collect());
                 set(draft, peers.ok_or_else(|| self.invalid_value(value))?);
+            }
+            (Self::Destinations(set), RawValue::List(_)) => {
+                let allowlist = texts(value).and_then(|texts| Allowlist::parse(&texts));
+                set(draft, allowlist.ok_or_else(|| self.invalid_value(value))?);
             }
             (Self::Networks(set), RawValue::List(_)) => {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());
@@ -169,6 +180,7 @@ impl Kind {
             | Self::Secret(_)
             | Self::Texts(_)
             | Self::Peers(_)
+            | Self::Destinations(_)
             | Self::Networks(_)
             | Self::AdminKeys(_) => {
                 return Err(refuse());

@@ -13,6 +13,7 @@ use super::{
     AuthSettings, ClusterSettings, FileSettings, LimitSettings, LogFormat, LogSettings, NodeConfig, NodeSettings,
     TracingSettings,
 };
+use crate::egress::Allowlist;
 
 /// The declaration of one node setting.
 pub struct Setting {
@@ -52,6 +53,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     (
         "files",
         "Storage and virus scanning of attachments. These settings must be the same on all nodes.",
+    ),
+    (
+        "egress",
+        "Outbound requests to addresses that tenants configure. These settings must be the same on all nodes.",
     ),
     ("log", "Log output. Logs never contain message bodies or tokens."),
     (
@@ -504,6 +509,15 @@ pub const SETTINGS: &[Setting] = &[
         doc: "Accept files without a scan while clamd is unavailable. Otherwise they are rejected (`scanner_unavailable`).",
     },
     Setting {
+        section: "egress",
+        key: "allow",
+        kind: Kind::Destinations(|d, v| d.config.egress = v),
+        default: "[]",
+        needed: false,
+        doc: "Networks and host names that webhooks, integrations, bots, models and mail servers may use although \
+              they are not public. Every tenant can reach every port of what is listed. Reloaded on SIGHUP.",
+    },
+    Setting {
         section: "log",
         key: "filter",
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
@@ -601,6 +615,7 @@ pub fn blank() -> NodeConfig {
             clamd: None,
             clamd_fail_open: false,
         },
+        egress: Allowlist::default(),
         log: LogSettings {
             filter: String::new(),
             format: LogFormat::Text,

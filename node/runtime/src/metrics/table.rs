@@ -148,6 +148,10 @@ pub const METRICS: &[Metric] = &[
         "Requests to LLM providers, by outcome: answered, failed (includes timeouts), over_budget (not sent).",
     ),
     counter(
+        "kaiwa_egress_refused_total",
+        "Outbound requests and settings refused because the address is neither public nor in `egress.allow`.",
+    ),
+    counter(
         "kaiwa_webhook_attempts_total",
         "Webhook delivery attempts, by outcome: delivered, rejected, unavailable, gone.",
     ),
@@ -462,6 +466,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_llm_requests_total", &[("outcome", "answered")]),
     ("kaiwa_llm_requests_total", &[("outcome", "failed")]),
     ("kaiwa_llm_requests_total", &[("outcome", "over_budget")]),
+    ("kaiwa_egress_refused_total", &[]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "rejected")]),
     ("kaiwa_channel_received_total", &[("outcome", "accepted")]),

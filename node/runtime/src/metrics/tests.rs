@@ -66,6 +66,7 @@ fn report_everything() {
     request_failed(&EngineError::NoLeader);
     bot_turn("answered");
     model_call("answered");
+    egress_refused();
     webhook_attempt("delivered");
     webhook_lag_seconds("t", Duration::from_secs(5));
     file_scanned("clean");

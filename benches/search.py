@@ -76,7 +76,7 @@ def main():
     more = "[limits]\nrate_per_principal = 100000\nburst_per_principal = 100000\n"
     with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder, more=more).running() as node:
         secret = "a secret for measuring only, of more than 32 bytes"
-        key = f'[[key]]\nkid = "bench"\nalgorithm = "HS256"\nsecret = "{secret}"\n[[agent]]\nname = "boss"\nqueues = []\nsupervisor = true\n' \
+        key = f'[[key]]\nkid = "bench"\nalgorithm = "HS256"\nsecret = "{secret}"\n[[agent]]\nname = "boss"\nqueues = []\nrole = "supervisor"\n' \
               "channels = { web_chat = { concurrent_max = 1 } }\n"
         tenant = node.with_the_demo(key + CHANNEL)
         node.environment["SECRET"] = secret

@@ -72,7 +72,7 @@ await play("bots", async (scene) => {
     agent = [
       { name = "robo", queues = ["front"], attributes = { bot = true }, ${channels} },
       { name = "mia", queues = ["people"], ${channels} },
-      { name = "sue", supervisor = true, ${channels} },
+      { name = "sue", role = "supervisor", ${channels} },
     ]
     rule = [{ name = "labels", when = "trusted.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
     fallback = { queues = ["nobody"] }

@@ -33,7 +33,7 @@ const SHOP = `
   ${channels}
   [[agent]]
   name = "sue"
-  supervisor = true
+  role = "supervisor"
   ${channels}
   [fallback]
   queues = ["front"]

@@ -17,7 +17,7 @@ const tenant = (origin, isOpen) => `
   [[agent]]
   name = "mia"
   queues = ["support"]
-  supervisor = true
+  role = "supervisor"
   [[widget]]
   name = "site"
   origins = ["${origin}"]

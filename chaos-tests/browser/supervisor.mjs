@@ -37,7 +37,7 @@ const mugs = (site) => `
   disconnect_grace = "1d"
   [[agent]]
   name = "sue"
-  supervisor = true
+  role = "supervisor"
   channels = { web_chat = { concurrent_max = 1 } }
   [[rule]]
   name = "prices"

@@ -16,7 +16,7 @@ const mugs = (site, later) => `
   [[agent]]
   name = "mia"
   queues = ["support"]
-  supervisor = true
+  role = "supervisor"
   channels = { web_chat = { concurrent_max = 9 }, sms = { concurrent_max = 1 } }
   [[redaction_rule]]
   name = "keys"

@@ -18,7 +18,7 @@ const CENTRE = [
   '[tenant]\nname = "Large"',
   ...times(QUEUES, (at) => `[[queue]]\nname = "queue ${at}"\nauto_accept = true\nsla_threshold = "10s"`),
   ...times(QUEUES, (at) => `[[rule]]\nname = "to ${at}"\nwhen = "attributes.to == ${at}"\nqueues = ["queue ${at}"]`),
-  ...times(AGENTS, (at) => `[[agent]]\nname = "agent ${at}"\nqueues = ["queue ${at % QUEUES}"]\nsupervisor = ${at < BOARDS}\nchannels = { web_chat = { concurrent_max = 2 } }`),
+  ...times(AGENTS, (at) => `[[agent]]\nname = "agent ${at}"\nqueues = ["queue ${at % QUEUES}"]\nrole = "${at < BOARDS ? "supervisor" : "agent"}"\nchannels = { web_chat = { concurrent_max = 2 } }`),
   '[fallback]\nqueues = ["queue 0"]',
 ].join("\n");
 

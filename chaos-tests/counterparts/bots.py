@@ -65,7 +65,7 @@ name = "closed"
 calendar = "later"
 [[agent]]
 name = "sue"
-supervisor = true
+role = "supervisor"
 queues = ["closed"]
 channels = { web_chat = { concurrent_max = 1 } }
 """.replace("DAY", time.strftime("%a", time.gmtime(time.time() + 3 * 86400)).lower())

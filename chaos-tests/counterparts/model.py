@@ -102,7 +102,7 @@ class Llama:
         return (ROOT / "ops/bots/articles.toml").read_text() + f"""
 [[agent]]
 name = "sue"
-supervisor = true
+role = "supervisor"
 channels = {{ web_chat = {{ concurrent_max = 1 }} }}
 [[secret]]
 name = "llama"

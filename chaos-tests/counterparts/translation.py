@@ -19,7 +19,7 @@ class Translator:
         self.process = None
 
     def resources(self, _):
-        return '[[agent]]\nname = "translator"\nsupervisor = true\nchannels = { web_chat = { concurrent_max = 1 } }\n'
+        return '[[agent]]\nname = "translator"\nrole = "supervisor"\nchannels = { web_chat = { concurrent_max = 1 } }\n'
 
     def start(self, cluster):
         environment = {**cluster.nodes[0].environment, "TENANT": cluster.tenant, "URL": cluster.address, "TOKEN": cluster.token("supervisor", "translator")}

@@ -76,7 +76,7 @@ class Line(Edge):
 
     def resources(self, cluster, more=""):
         staff = [agent("aiko", ["support"]), agent("mia", ["support"]), agent("noa", ["support", "sales"]), agent("crowd", ["crowd"], CROWD)]
-        staff += [agent("sue", [], more="supervisor = true"), *(agent(f"no{status}", ["sales"]) for status in REFUSALS)]
+        staff += [agent("sue", [], more="role = \"supervisor\""), *(agent(f"no{status}", ["sales"]) for status in REFUSALS)]
         cluster.file = TENANT + "".join(staff)
         return f"""
 [[secret]]

@@ -231,9 +231,13 @@ pub fn tenant_file() -> String {
             0 => String::new(),
             level => format!("skills = {{ gold = {level} }}\n"),
         };
-        let supervisor = matches!(part.role, Role::Supervisor);
+        let role = if matches!(part.role, Role::Supervisor) {
+            "supervisor"
+        } else {
+            "agent"
+        };
         file += &format!(
-            "[[agent]]\nname = \"{name}\"\n{skills}queues = {{ {queues} }}\ndisconnect_grace = \"30s\"\nsupervisor = {supervisor}\n\
+            "[[agent]]\nname = \"{name}\"\n{skills}queues = {{ {queues} }}\ndisconnect_grace = \"30s\"\nrole = {role:?}\n\
              channels = {{ web_chat = {{ concurrent_max = {room} }} }}\n"
         );
     }

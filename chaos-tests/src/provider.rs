@@ -81,7 +81,7 @@ secret = "{}"
 [[agent]]
 name = "{SUPERVISOR}"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = {{ pigeon = {{ concurrent_max = 1 }}, web_chat = {{ concurrent_max = 1 }} }}
 [[secret]]
 name = "pigeons"

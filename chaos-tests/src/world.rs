@@ -145,7 +145,7 @@ secret = "{SECRET}"
 [[agent]]
 name = "{SUPERVISOR}"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = {{ web_chat = {{ concurrent_max = 1 }} }}
 "#
     )

@@ -41,7 +41,7 @@ channels = { web_chat = { concurrent_max = 5 } }
 [[agent]]
 name = "sue"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = { web_chat = { concurrent_max = 5 } }
 "#;
 

@@ -17,7 +17,7 @@ fn audit(arguments: &[&str]) -> Output {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn verify_detects_a_tampered_export() {
-    let boss = "[[agent]]\nname = \"sue\"\nqueues = [\"support\"]\nsupervisor = true\n\
+    let boss = "[[agent]]\nname = \"sue\"\nqueues = [\"support\"]\nrole = \"supervisor\"\n\
                 channels = { web_chat = { concurrent_max = 1 } }\n";
     let nodes = Nodes::with_tenant(1, &(file("\"support\"") + boss)).await;
     let (ann, sue) = (

@@ -37,7 +37,7 @@ channels = { web_chat = { concurrent_max = 50 } }
 [[agent]]
 name = "boss"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = { web_chat = { concurrent_max = 1 } }
 "#;
 

@@ -41,7 +41,7 @@ channels = { web_chat = { concurrent_max = 5 } }
 [[agent]]
 name = "boss"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = { web_chat = { concurrent_max = 1 } }
 "#;
 
@@ -79,7 +79,8 @@ async fn revoking_access_closes_sockets_on_every_node() {
     };
     for node in 1..=3 {
         let boss = greeted(&nodes, node, "staff", Role::Supervisor, "boss").await;
-        let settings = |supervisor: bool| Some(json!({"name": "boss", "supervisor": supervisor}));
+        let settings =
+            |supervisor: bool| Some(json!({"name": "boss", "role": if supervisor { "supervisor" } else { "agent" }}));
         let path = format!("agents/{}", id("boss"));
         nodes.admin(Method::PUT, &path, settings(false)).await;
         ends(boss, "supervisor role revoked").await;

@@ -40,7 +40,7 @@ queues = ["general"]
 [[agent]]
 name = "boss"
 queues = []
-supervisor = true
+role = "supervisor"
 channels = { web_chat = { concurrent_max = 1 } }
 "#;
 

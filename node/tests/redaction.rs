@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::real_nodes::{Nodes, Socket, token};
 use super::tenant_files::file;
 
-const SUE: &str = "[[agent]]\nname = \"sue\"\nsupervisor = true\nqueues = []\nchannels = {}\n";
+const SUE: &str = "[[agent]]\nname = \"sue\"\nrole = \"supervisor\"\nqueues = []\nchannels = {}\n";
 /// A test card number that appears nowhere else, so that the nodes' files can be searched for it.
 const CARD: &str = "5105 1051 0510 5100";
 

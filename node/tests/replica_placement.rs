@@ -50,7 +50,7 @@ async fn node_without_a_replica_serves_the_tenant() {
     let path = format!("agents/{}", sue.unwrap()["id"].as_str().unwrap());
     let boss = Socket::greeted(&nodes.cluster, 1, &token("k", Role::Supervisor, "sue")).await;
     nodes
-        .admin(Method::PUT, &path, Some(json!({"name": "sue", "supervisor": false})))
+        .admin(Method::PUT, &path, Some(json!({"name": "sue", "role": "agent"})))
         .await;
     ends(boss, "supervisor role revoked on a remote shard").await;
 

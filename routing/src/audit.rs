@@ -23,8 +23,9 @@ use sha2::{Digest, Sha256};
 use crate::command::{Command, Envelope, Override, Principal};
 use crate::event::{AuditRecord, Event};
 use crate::feed::FeedCount;
-use crate::ids::Millis;
+use crate::ids::{AgentId, Millis};
 use crate::limits;
+use crate::settings::AgentSettings;
 
 /// The text in an audit record's JSON line that separates the hashed content from the hash value.
 const BEFORE_HASH: &str = ",\"hash\":\"";
@@ -71,7 +72,8 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
         Command::RemoveSkill { skill } => AuditAction::new("remove_skill").to("skill", &skill.0),
         Command::PutAgent { agent, settings } => AuditAction::new("put_agent")
             .to("agent", agent)
-            .to("name", &settings.name),
+            .to("name", &settings.name)
+            .to("role", &settings.role),
         Command::RemoveAgent { agent } => AuditAction::new("remove_agent").to("agent", agent),
         Command::PutRules { .. } => AuditAction::new("put_rules"),
         Command::ActivatePolicy { .. } => AuditAction::new("activate_policy"),
@@ -112,6 +114,28 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
         Some(version) => deed.on("policy_version", version),
         None => deed,
     }]
+}
+
+/// Returns the actions that record a change of an agent's role or teams, with the old and the new value.
+pub(crate) fn membership_changes(
+    agent: AgentId,
+    before: &AgentSettings,
+    after: &AgentSettings,
+) -> Vec<AuditAction<'static>> {
+    let action = |name, from: Value, to: Value| AuditAction::new(name).to("agent", agent).on("from", from).on("to", to);
+    let teams = |settings: &AgentSettings| settings.teams.iter().map(String::as_str).collect::<Value>();
+    let mut actions = Vec::new();
+    if before.role != after.role {
+        actions.push(action(
+            "change_role",
+            before.role.as_str().into(),
+            after.role.as_str().into(),
+        ));
+    }
+    if before.teams != after.teams {
+        actions.push(action("change_teams", teams(before), teams(after)));
+    }
+    actions
 }
 
 fn resource(event: &Event) -> Option<AuditAction<'static>> {

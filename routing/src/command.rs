@@ -365,13 +365,17 @@ pub enum Command {
         epoch: Epoch,
         /// The agent or queue that should receive the conversation.
         target: TransferTarget,
+        /// Whether `by` is authorized to manage the conversation, and therefore need not be its assignee.
+        supervising: bool,
     },
     /// Assigns a waiting or snoozed conversation to the agent who requests it (self-assignment).
     Pull {
         /// The conversation that the agent picked.
         conversation: ConversationId,
-        /// The requesting agent, who must be a supervisor or have `can_self_assign` enabled.
+        /// The requesting agent, who needs `can_self_assign` and membership in the queue unless `supervising` is set.
         agent: AgentId,
+        /// Whether the agent is authorized to manage the conversation.
+        supervising: bool,
     },
     /// Assigns a conversation to a specific agent on a supervisor's request, ending any current offer or assignment.
     AssignManually {

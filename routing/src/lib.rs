@@ -81,6 +81,7 @@ pub mod random;
 pub mod rejection;
 pub mod report;
 pub mod resources;
+pub mod roles;
 pub mod settings;
 pub mod simulation;
 pub mod state;

@@ -36,6 +36,8 @@ pub const AGENT_ATTRIBUTES_MAX: usize = 32;
 pub const SELECTORS_MAX: usize = 16;
 /// The maximum number of queues that one agent can be a member of.
 pub const AGENT_QUEUES_MAX: usize = 64;
+/// The maximum number of teams that one agent can be a member of.
+pub const AGENT_TEAMS_MAX: usize = 32;
 /// The range of valid skill levels. A higher level means greater proficiency.
 pub const SKILL_LEVELS: std::ops::RangeInclusive<u8> = 1..=10;
 /// The highest conversation priority. The lowest is 0, and the default is [`PRIORITY_DEFAULT`].

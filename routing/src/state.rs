@@ -187,6 +187,10 @@ impl State {
         {
             return Ok(first);
         }
+        let replaced = match &envelope.command {
+            Command::PutAgent { agent, .. } => tenant.agent(*agent).map(|view| view.settings),
+            _ => None,
+        };
         let mut told = std::mem::take(&mut self.scratch.events);
         let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut told) {
             Some(receipt) => receipt,
@@ -196,7 +200,7 @@ impl State {
                 receipt
             }
         };
-        self.scratch.events = finish(envelope, tenant, (&receipt, told), events);
+        self.scratch.events = finish(envelope, tenant, (&receipt, told), replaced.as_deref(), events);
         Ok(receipt)
     }
 
@@ -205,7 +209,7 @@ impl State {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
         let told = tenant.commit(changes);
-        finish(envelope, &mut tenant, (&receipt, told), events);
+        finish(envelope, &mut tenant, (&receipt, told), None, events);
         self.tenants.insert(envelope.tenant, tenant);
         Ok(receipt)
     }
@@ -340,11 +344,13 @@ impl State {
 }
 
 /// Completes a committed command: stores its receipt for idempotent retries, and updates the event feed and the audit
-/// log. Moves the command's events to `events`, and returns the emptied buffer for reuse.
+/// log. Moves the command's events to `events`, and returns the emptied buffer for reuse. `replaced` holds the agent
+/// settings that the command overwrote, if any.
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
     (receipt, mut told): (&Receipt, Vec<Event>),
+    replaced: Option<&crate::settings::AgentSettings>,
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
     if let Some(key) = &envelope.key {
@@ -354,7 +360,10 @@ fn finish(
     if fed > 0 {
         Arc::make_mut(&mut tenant.stored.feed).grow(fed, receipt.at_ms);
     }
-    let actions = audit::actions(&envelope.command, &told);
+    let mut actions = audit::actions(&envelope.command, &told);
+    if let (Command::PutAgent { agent, settings }, Some(before)) = (&envelope.command, replaced) {
+        actions.extend(audit::membership_changes(*agent, before, settings));
+    }
     if !actions.is_empty() {
         let chain = Arc::make_mut(&mut tenant.stored.audit);
         told.extend(chain.note(actions, envelope, receipt.at_ms));
@@ -459,8 +468,13 @@ fn decide(
             by,
             epoch,
             target,
-        } => transfer::transfer(d, *conversation, *by, *epoch, target),
-        Command::Pull { conversation, agent } => offer::pull(d, *conversation, *agent),
+            supervising,
+        } => transfer::transfer(d, *conversation, *by, *epoch, target, *supervising),
+        Command::Pull {
+            conversation,
+            agent,
+            supervising,
+        } => offer::pull(d, *conversation, *agent, *supervising),
         Command::AssignManually {
             conversation,
             agent,

@@ -171,7 +171,8 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
                     other_channels: false,
                 },
                 can_self_assign,
-                supervisor,
+                role: if supervisor { "supervisor" } else { "agent" }.to_owned(),
+                teams: Default::default(),
                 disconnect_grace_ms: 15_000,
                 rate: None,
                 warm_up_ms: 0,
@@ -263,7 +264,8 @@ fn of_conversation() -> impl Strategy<Value = Command> {
                 let change = [Override::Priority(priority), Override::Expedite, Override::Move(to)][which as usize].clone();
                 Command::OverrideConversation { conversation, by, change }
             }),
-            2 => (c(), agent()).prop_map(|(conversation, agent)| Command::Pull { conversation, agent }),
+            2 => (c(), agent(), any::<bool>())
+                .prop_map(|(conversation, agent, supervising)| Command::Pull { conversation, agent, supervising }),
             2 => (c(), agent(), principal())
                 .prop_map(|(conversation, agent, by)| Command::AssignManually { conversation, agent, by }),
         ]
@@ -298,7 +300,9 @@ fn of_agent() -> impl Strategy<Value = Command> {
         }),
         3 => (c(), a(), e()).prop_map(|(conversation, agent, epoch)| Command::Pause { conversation, agent, epoch }),
         3 => (c(), a(), e(), target)
-            .prop_map(|(conversation, by, epoch, target)| Command::Transfer { conversation, by, epoch, target }),
+            .prop_map(|(conversation, by, epoch, target)| {
+                Command::Transfer { conversation, by, epoch, target, supervising: by.0 % 2 == 0 }
+            }),
         2 => (c(), a(), e()).prop_map(|(conversation, agent, epoch)| {
             Command::FinishWrapUp { conversation, agent, epoch, disposition: None }
         }),

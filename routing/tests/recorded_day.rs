@@ -145,7 +145,7 @@ impl Day {
             let mut settings = AgentSettings {
                 name: format!("agent {n}"),
                 can_self_assign: n.is_multiple_of(2),
-                supervisor: n == AGENTS,
+                role: if n == AGENTS { "supervisor" } else { "agent" }.to_owned(),
                 ..AgentSettings::default()
             };
             let queues = QUEUES.into_iter().filter(|queue| (u128::from(n) + queue.0) % 3 != 0);
@@ -327,6 +327,7 @@ impl Day {
                 Command::Pull {
                     conversation,
                     agent: other,
+                    supervising: false,
                 },
             ),
             36..38 => {
@@ -496,6 +497,7 @@ impl Day {
                         by: agent,
                         epoch,
                         target,
+                        supervising: false,
                     },
                 )
             }

@@ -57,10 +57,10 @@ pub(crate) fn tenant_file(scenario: &Scenario, tenant: usize, name: &str, kid: &
         for number in 0..agents.count {
             let _ = write!(
                 file,
-                "\n[[agent]]\nname = {:?}\nsupervisor = {}\nqueues = {queues:?}\nskills = {{ {} }}\n\
+                "\n[[agent]]\nname = {:?}\nrole = {:?}\nqueues = {queues:?}\nskills = {{ {} }}\n\
                  channels = {{ web_chat = {{ concurrent_max = {} }} }}\n",
                 agent_name(agents, number),
-                agents.supervisor,
+                if agents.supervisor { "supervisor" } else { "agent" },
                 levels(&agents.skills),
                 agents.concurrency,
             );

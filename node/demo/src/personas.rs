@@ -61,7 +61,7 @@ struct QueueRow {
 struct AgentRow {
     name: String,
     queues: Vec<routing::ids::QueueId>,
-    supervisor: bool,
+    role: String,
 }
 
 async fn read_personas(cluster: &LocalCluster, base: &str) -> Result<Personas> {
@@ -84,11 +84,7 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
         personas.queues.insert(queue.id, queue.settings.name);
     }
     for agent in agents {
-        let AgentRow {
-            name,
-            queues,
-            supervisor,
-        } = agent.settings;
+        let AgentRow { name, queues, role } = agent.settings;
         if queues.contains(&yours) {
             personas.yours.clone_from(&name);
         } else {
@@ -101,7 +97,7 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
             }
             personas.played.push(name.clone());
         }
-        if supervisor {
+        if role == routing::roles::SUPERVISOR {
             personas.supervisor = name;
         }
     }
@@ -127,8 +123,8 @@ mod tests {
             {"id": QueueId(2), "settings": {"name": "yours"}},
         ]);
         let agents = json!([
-            {"id": AgentId(1), "settings": {"name": "hana", "queues": [QueueId(1)], "supervisor": true}},
-            {"id": AgentId(2), "settings": {"name": "you", "queues": [QueueId(2)], "supervisor": false}},
+            {"id": AgentId(1), "settings": {"name": "hana", "queues": [QueueId(1)], "role": "supervisor"}},
+            {"id": AgentId(2), "settings": {"name": "you", "queues": [QueueId(2)], "role": "agent"}},
         ]);
         let personas = who_is_who(&queues, &agents).unwrap();
         assert_eq!((personas.yours.as_str(), personas.supervisor.as_str()), ("you", "hana"));
@@ -154,7 +150,7 @@ mod tests {
             .map(|agent| agent.name.as_str())
             .collect();
         assert_eq!(serve.len(), 1, "only the user's agent serves the queue: {serve:?}");
-        assert!(file.agents.iter().any(|agent| agent.supervisor));
+        assert!(file.agents.iter().any(|agent| agent.role == "supervisor"));
         let classification = |customer: &str| {
             let situation = policy::rules::RuleContext {
                 attributes: &Default::default(),

@@ -147,7 +147,7 @@ fn file(options: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
         )
     };
     text += &agent(&options.agent, "queues = [\"practice\"]");
-    text += &agent(COACH, "supervisor = true");
+    text += &agent(COACH, "role = \"supervisor\"");
     text += "[fallback]\nqueues = [\"practice\"]\n";
     let mut file = TenantFile::parse("practice", &text, [])?;
     let resources = like.resources.into_iter();

@@ -67,7 +67,7 @@ pub async fn issue(
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {
         tenant,
-        role: if record.settings.supervisor {
+        role: if routing::roles::is_supervisory(&record.settings.role) {
             Role::Supervisor
         } else {
             Role::Agent

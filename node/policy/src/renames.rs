@@ -90,6 +90,7 @@ const RENAMES: &[(&str, &str, &str)] = &[
     ("queue[].return_when_full=", "wait_for_owner", "wait_for_assignee"),
     ("queue[].at_closing.then=", "later", "snooze"),
     ("agent[]", "may_pull", "can_self_assign"),
+    ("agent[]", "supervisor", "role"),
     ("agent[]", "lease_hold", "disconnect_grace"),
 ];
 

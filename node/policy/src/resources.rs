@@ -28,9 +28,11 @@ mod integration;
 mod llm_provider;
 mod redaction_rule;
 mod retention_rule;
+mod role;
 mod secret;
 mod survey;
 mod tag;
+mod team;
 mod voice_line;
 mod webhook;
 mod webrtc;
@@ -54,16 +56,20 @@ pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
 pub use llm_provider::LlmProvider;
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use retention_rule::RetentionRule;
+pub use role::CustomRole;
 pub use secret::Secret;
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
+pub use team::Team;
 pub use voice_line::VoiceLine;
 pub use webhook::Webhook;
 pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 20] = [
+pub const KINDS: [Kind; 22] = [
+    Kind::of::<CustomRole>(),
+    Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),

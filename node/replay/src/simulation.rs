@@ -94,7 +94,12 @@ pub fn simulate_until(
         })
         .map_err(failed)?;
     for (agent, settings) in &plan.agents {
-        let settings = AgentSettings::clone(settings);
+        // Roles and teams do not affect routing, and their definitions are not part of a plan.
+        let settings = AgentSettings {
+            role: routing::roles::AGENT.to_owned(),
+            teams: Default::default(),
+            ..AgentSettings::clone(settings)
+        };
         world
             .set_up(Command::PutAgent {
                 agent: *agent,

@@ -22,6 +22,7 @@ use policy::resources::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
+use routing::roles::{ROLE_KIND, TEAM_KIND};
 use routing::settings::AgentSettings;
 use runtime::clock;
 
@@ -308,6 +309,10 @@ async fn apply(
     }
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
     load_policy(admin, (tenant, there), file, &plan, dry_run, &tell).await?;
+    // Agents refer to roles and teams, and other resources may refer to agents.
+    let (membership, others): (Vec<_>, Vec<_>) =
+        (plan.resources.iter()).partition(|(resource, _)| [ROLE_KIND, TEAM_KIND].contains(&resource.kind.as_str()));
+    load_resources(admin, (tenant, there), &membership, dry_run, &tell).await?;
     for (path, body, what) in calls(tenant, &plan) {
         if !dry_run {
             admin
@@ -317,23 +322,19 @@ async fn apply(
         }
         tell(&what);
     }
-    load_resources(admin, (tenant, there), &plan, dry_run, &tell).await?;
+    load_resources(admin, (tenant, there), &others, dry_run, &tell).await?;
     Ok((tenant, existing))
 }
 
-/// Saves the resources in `plan` that are new or have changed. Resources that are not in the plan are left unchanged.
+/// Saves the resources in `wanted` that are new or have changed. Other resources are left unchanged.
 async fn load_resources(
     admin: &Admin,
     (tenant, there): (TenantId, bool),
-    plan: &Plan,
+    wanted: &[&(ResourceId, Value)],
     dry_run: bool,
     tell: &impl Fn(&str),
 ) -> Result<(), CliError> {
-    let kinds: BTreeSet<&str> = plan
-        .resources
-        .iter()
-        .map(|(resource, _)| resource.kind.as_str())
-        .collect();
+    let kinds: BTreeSet<&str> = wanted.iter().map(|(resource, _)| resource.kind.as_str()).collect();
     let mut known = BTreeMap::new();
     for kind in kinds.into_iter().filter(|_| there) {
         for (name, said) in resources(admin, tenant, kind).await? {
@@ -341,7 +342,7 @@ async fn load_resources(
             known.insert(ResourceId { kind, name }, said);
         }
     }
-    let changed = plan.resources.iter();
+    let changed = wanted.iter().copied();
     let changed: Vec<_> = changed
         .filter(|(resource, said)| known.get(resource) != Some(said))
         .collect();

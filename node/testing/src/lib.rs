@@ -652,7 +652,7 @@ impl TestNode {
                     interruptible: 0,
                     other_channels: false,
                 },
-                supervisor: agent == SUE,
+                role: if agent == SUE { "supervisor" } else { "agent" }.to_owned(),
                 disconnect_grace_ms: 30_000,
                 ..AgentSettings::default()
             };

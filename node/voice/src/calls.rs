@@ -390,6 +390,7 @@ fn transfer(view: &ConversationView, leg: &LegReport, target: TransferTarget) ->
         by: leg.agent,
         epoch: view.epoch,
         target,
+        supervising: false,
     })
 }
 

@@ -8,7 +8,7 @@
 //! idle and wrap-up timers keep running, so queues for interruptible work should use long timeouts. A channel cannot be
 //! both exclusive and interruptible.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -16,6 +16,8 @@ use utoipa::ToSchema;
 use crate::ids::{Channel, QueueId, SkillName};
 use crate::json_encoding::{self, PositiveDuration};
 use crate::payload::Value;
+use crate::resources::ResourceId;
+use crate::roles;
 
 /// An agent's capacity limits for one channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -189,8 +191,8 @@ pub struct AssignmentRate {
 /// The name of the agent attribute that is `true` for bots.
 pub const BOT: &str = "bot";
 
-/// An agent's skills, queue memberships, capacity and permissions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// An agent's skills, queue memberships, capacity, role and teams.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSettings {
     /// The agent's name, unique within the tenant. It is the `sub` claim of the agent's tokens.
     pub name: String,
@@ -202,8 +204,10 @@ pub struct AgentSettings {
     pub capacity: Capacity,
     /// Whether the agent may pick a waiting conversation and assign it to themselves.
     pub can_self_assign: bool,
-    /// Whether the agent may assign conversations manually, override routing and act on other agents' conversations.
-    pub supervisor: bool,
+    /// The name of the agent's role, which is built in or defined by a `role` resource.
+    pub role: String,
+    /// The names of the agent's teams, each of which is a `team` resource.
+    pub teams: BTreeSet<String>,
     /// How long a disconnected agent keeps their conversations before being signed out, in milliseconds.
     pub disconnect_grace_ms: u64,
     /// The rate limit for automatic offers, or `None` for no limit. Self-assignments and conversations that are
@@ -217,7 +221,45 @@ pub struct AgentSettings {
     pub attributes: BTreeMap<String, Value>,
 }
 
+impl Default for AgentSettings {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            skills: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            capacity: Capacity::default(),
+            can_self_assign: false,
+            role: roles::AGENT.to_owned(),
+            teams: BTreeSet::new(),
+            disconnect_grace_ms: 0,
+            rate: None,
+            warm_up_ms: 0,
+            attributes: BTreeMap::new(),
+        }
+    }
+}
+
 impl AgentSettings {
+    /// Returns the resources that these settings refer to: the role, unless it is built in, and the teams.
+    pub fn resources(&self) -> impl Iterator<Item = ResourceId> {
+        let custom = Some(&self.role).filter(|role| !roles::BUILT_IN.contains(&role.as_str()));
+        let role = custom.map(|role| (roles::ROLE_KIND, role));
+        let teams = self.teams.iter().map(|team| (roles::TEAM_KIND, team));
+        role.into_iter().chain(teams).map(|(kind, name)| ResourceId {
+            kind: kind.to_owned(),
+            name: name.clone(),
+        })
+    }
+
+    /// Returns whether `resource` is the agent's role or one of their teams.
+    pub fn refers_to(&self, resource: &ResourceId) -> bool {
+        match resource.kind.as_str() {
+            roles::ROLE_KIND => self.role == resource.name,
+            roles::TEAM_KIND => self.teams.contains(&resource.name),
+            _ => false,
+        }
+    }
+
     /// Returns whether the agent is a bot, which is the case if its [`BOT`] attribute is `true`.
     pub fn is_bot(&self) -> bool {
         self.attributes.get(BOT) == Some(&Value::Bool(true))

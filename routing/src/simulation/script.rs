@@ -33,6 +33,7 @@ impl World {
                 by,
                 epoch,
                 target,
+                supervising: false,
             }],
             StepAction::Snoozes { for_ms, keep_age } => {
                 let at_ms = now_ms.saturating_add(for_ms.max(1));

@@ -134,10 +134,11 @@ fn without_node_fields(mut said: Command) -> Command {
         | Command::CancelSchedule { by, .. }
         | Command::RequestCallback { by, .. } => *by = Author::System,
         Command::Pause { epoch, .. }
-        | Command::Transfer { epoch, .. }
         | Command::Invite { epoch, .. }
         | Command::RemoveParticipant { epoch, .. }
         | Command::CompleteTransfer { epoch, .. } => *epoch = Epoch(0),
+        Command::Transfer { epoch, supervising, .. } => (*epoch, *supervising) = (Epoch(0), false),
+        Command::Pull { supervising, .. } => *supervising = false,
         Command::PutCalendar { given, .. } => as_written(given),
         Command::PutRouting { settings } => settings.day_starts_ms.clear(),
         Command::ActivatePolicy { policy, .. } => {

@@ -317,13 +317,13 @@ pub(crate) fn requirements(d: &impl KnownIds, asked: &[Requirement]) -> Result<(
     Ok(())
 }
 
-/// Checks that `by` is a supervisor or an administrator.
-pub(crate) fn supervisor(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection> {
+/// Checks that `by` is an existing agent or an administrator. The service layer has checked their permissions.
+pub(crate) fn staff(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection> {
     match by {
         Principal::Admin(_) => Ok(()),
-        Principal::Agent(agent) if d.agent(*agent)?.settings.supervisor => Ok(()),
-        Principal::Agent(_) | Principal::Customer(_) => Err(Rejection::NotPermitted {
-            why: "this action requires a supervisor or an administrator".to_owned(),
+        Principal::Agent(agent) => d.agent(*agent).map(drop),
+        Principal::Customer(_) => Err(Rejection::NotPermitted {
+            why: "customers cannot perform this action".to_owned(),
         }),
     }
 }

@@ -318,7 +318,7 @@ pub(crate) fn agent_settings(n: u8, shape: u16) -> AgentSettings {
             .insert(Channel("voice".into()), channel(1, 1, bit(13)));
     }
     s.can_self_assign = bit(14);
-    s.supervisor = bit(15);
+    s.role = if bit(15) { "supervisor" } else { "agent" }.to_owned();
     s.disconnect_grace_ms = 250;
     let dice = shape.wrapping_mul(48_271) >> 9;
     s.capacity.interruptible = u32::from(dice & 3);
@@ -460,6 +460,7 @@ impl Act {
                 Command::Pull {
                     conversation,
                     agent: agent(*a),
+                    supervising: *a % 2 == 0,
                 }
             }
             Self::Assign(c, a) => {
@@ -618,6 +619,7 @@ impl Act {
                     by,
                     epoch,
                     target,
+                    supervising: false,
                 }
             }
             _ => return None,

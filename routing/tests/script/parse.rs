@@ -709,9 +709,14 @@ fn agents_command(
                 by: agent,
                 epoch: args.epoch()?,
                 target,
+                supervising: args.flag("supervising"),
             }
         }
-        "pull" => Command::Pull { conversation, agent },
+        "pull" => Command::Pull {
+            conversation,
+            agent,
+            supervising: args.flag("supervising"),
+        },
         "assign" => {
             let by = principal(names, args.key("by").unwrap_or("admin@root"));
             Command::AssignManually {

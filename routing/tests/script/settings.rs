@@ -323,7 +323,8 @@ pub(super) fn agent(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Com
             .collect::<Fallible<_>>()?,
         capacity,
         can_self_assign: args.flag("can_self_assign"),
-        supervisor: args.flag("supervisor"),
+        role: args.key("role").unwrap_or("agent").to_owned(),
+        teams: parts(args.key("teams")).map(str::to_owned).collect(),
         disconnect_grace_ms: args.duration("hold", 30_000)?,
         rate: match args.key("rate") {
             Some(text) => {

@@ -138,9 +138,9 @@ pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<
         return Err(AuthError::Disabled.into());
     }
     let who = match role {
-        Role::Supervisor if !settings.supervisor => {
+        Role::Supervisor if !routing::roles::is_supervisory(&settings.role) => {
             return Err(Problem::forbidden(
-                "the token has the supervisor role, but the agent is not a supervisor: set `supervisor = true` in the agent's settings",
+                "the token has the supervisor role, but the agent is not a supervisor: set `role = \"supervisor\"` in the agent's settings",
             ));
         }
         Role::Supervisor => IdentityKind::Supervisor { agent, settings },

@@ -410,7 +410,14 @@ async fn on_conversation(
             Box::pin(self::view(core, identity, conversation, action)).await?,
         )),
     };
+    let supervising = matches!(frame, ClientFrame::Transfer { .. } | ClientFrame::Pull { .. })
+        && match Box::pin(self::view(core, identity, conversation, Action::Override)).await {
+            Ok(_) => true,
+            Err(problem) if problem.status == 403 || problem.status == 404 => false,
+            Err(problem) => return Err(problem),
+        };
     let request = OnConversation {
+        supervising,
         identity,
         conversation,
         given,

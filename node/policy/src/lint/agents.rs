@@ -10,7 +10,7 @@ impl Linter<'_> {
         let agents = self.agents;
         for (id, agent) in agents {
             self.capacity(*id, agent);
-            if agent.queues.is_empty() && !agent.supervisor {
+            if agent.queues.is_empty() && agent.role == routing::roles::AGENT {
                 self.warning(
                     "agent_without_queues",
                     spot(FindingSubject::Agent(*id), "queues"),

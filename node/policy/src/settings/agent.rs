@@ -1,6 +1,6 @@
 //! The JSON representation of an agent's settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use routing::ids::{Channel, QueueId, SkillName};
 use routing::json_encoding::{Duration, SkillLevel};
@@ -31,9 +31,12 @@ pub struct AgentBody {
     pub capacity: Capacity,
     /// Whether the agent may pick a waiting conversation and assign it to themselves.
     pub can_self_assign: bool,
-    /// Whether the agent is a supervisor, who may assign conversations manually, override routing and act on other
-    /// agents' conversations.
-    pub supervisor: bool,
+    /// The agent's role: `owner`, `administrator`, `supervisor`, `agent`, `read_only` or the name of a `role` resource.
+    #[schema(min_length = 1, max_length = 64)]
+    pub role: String,
+    /// The names of the agent's teams. Teams that list queues limit the agent to those queues and their own.
+    #[schema(value_type = Vec<String>, max_items = 32)]
+    pub teams: BTreeSet<String>,
     /// How long the agent's conversations stay assigned after the agent's last connection closes, in milliseconds.
     #[schema(value_type = Duration)]
     pub disconnect_grace_ms: u64,
@@ -106,7 +109,8 @@ impl From<&AgentSettings> for AgentBody {
             queues: from.queues.keys().copied().collect(),
             capacity: from.capacity.clone(),
             can_self_assign: from.can_self_assign,
-            supervisor: from.supervisor,
+            role: from.role.clone(),
+            teams: from.teams.clone(),
             disconnect_grace_ms: from.disconnect_grace_ms,
             memberships: memberships.map(|(queue, how)| (*queue, *how)).collect(),
             rate: from.rate,
@@ -126,7 +130,8 @@ impl From<AgentBody> for AgentSettings {
             queues,
             capacity: from.capacity,
             can_self_assign: from.can_self_assign,
-            supervisor: from.supervisor,
+            role: from.role,
+            teams: from.teams,
             disconnect_grace_ms: from.disconnect_grace_ms,
             rate: from.rate,
             warm_up_ms: from.warm_up_ms,

@@ -8,6 +8,7 @@ use routing::ids::{AgentId, CalendarId, QueueId, SkillName};
 use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX};
 use routing::rejection::Rejection;
 use routing::resources::ResourceId;
+use routing::roles;
 use routing::settings::{CalendarSettings, QueueSettings, RoutingSettings, Rule};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -256,9 +257,27 @@ impl<'a> FileReader<'a> {
         queues.into_iter().map(|(_, queue)| queue).collect()
     }
 
+    /// Checks that the role or team `name`, which `item` refers to, is built in or declared in the file.
+    fn declared(&mut self, item: &Item, (kind, name): (&str, &str), built_in: &[&str]) {
+        let mut known: Vec<String> = items(self.file, kind).filter_map(name_of).collect();
+        known.extend(built_in.iter().map(|name| (*name).to_owned()));
+        if !known.iter().any(|one| one == name) {
+            let hint = suggestion(name, known.iter().map(String::as_str));
+            self.wrong(
+                item,
+                format!("unknown {kind} {name:?}"),
+                &format!("declare it as [[{kind}]]; {hint}"),
+            );
+        }
+    }
+
     fn agents(&mut self) -> Vec<AgentBody> {
         let agents: Vec<(&Item, AgentBody)> = self.all("agent");
         for (item, agent) in &agents {
+            self.declared(item.at(["role"]), (roles::ROLE_KIND, &agent.role), &roles::BUILT_IN);
+            for team in &agent.teams {
+                self.declared(item.at(["teams"]), (roles::TEAM_KIND, team), &[]);
+            }
             if let RawValue::Table(_) = item.at(["capacity", "channels"]).value {
                 for (channel, _) in agent
                     .capacity
@@ -361,6 +380,13 @@ impl<'a> FileReader<'a> {
                 if seen.contains(&name) {
                     let wrong = format!("duplicate {} name {name:?}", kind.word);
                     self.wrong(item.at(["name"]), wrong, "names must be unique");
+                }
+                if kind.word == roles::ROLE_KIND && roles::BUILT_IN.contains(&name.as_str()) {
+                    self.wrong(
+                        item.at(["name"]),
+                        format!("{name:?} is a built-in role"),
+                        "choose another name",
+                    );
                 }
                 let mut item = item.clone();
                 if let RawValue::Table(table) = &mut item.value {

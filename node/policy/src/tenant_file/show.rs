@@ -23,7 +23,7 @@ impl fmt::Display for TenantFile {
             writeln!(f, "  queue   {:<20} {}", queue.name, counted(agents.count(), "agent"))?;
         }
         for agent in &self.agents {
-            let role = if agent.supervisor { "supervisor" } else { "agent" };
+            let role = &agent.role;
             writeln!(
                 f,
                 "  {role:<10} {:<20} {}, {}",

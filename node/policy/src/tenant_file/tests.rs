@@ -45,7 +45,7 @@ fn the_sample_file_is_read() {
             .collect::<Vec<_>>(),
         [80, 20]
     );
-    assert!(file.agents[8].supervisor);
+    assert_eq!(file.agents[8].role, "supervisor");
 }
 
 #[test]
@@ -465,4 +465,23 @@ fn keys_come_from_the_file_or_a_variable() {
     assert!(error_text(text).contains("the environment variable S is not set"));
     let short = text.replace("secret_env = \"S\"", "secret = \"sesame\"");
     assert!(error_text(&short).contains("at least 32 bytes") && !error_text(&short).contains("sesame"));
+}
+
+#[test]
+fn roles_and_teams_must_be_declared() {
+    let parse = |more: &str| {
+        let file = format!(
+            "tenant = {{ name = \"t\" }}\nqueue = [{{ name = \"billing\" }}]\n\
+             agent = [{{ name = \"mia\", role = \"auditor\", teams = [\"tokyo\"] }}]\n{more}"
+        );
+        TenantFile::parse("test.toml", &file, []).map_err(|errors| errors.to_string())
+    };
+    let errors = parse("role = [{ name = \"owner\", permissions = [] }]").expect_err("nothing is declared");
+    for expected in ["unknown role", "unknown team", "is a built-in role"] {
+        assert!(errors.contains(expected), "{errors}");
+    }
+    let declared = "role = [{ name = \"auditor\", permissions = [\"audit:read\"] }]\n\
+                    team = [{ name = \"tokyo\", queues = [\"billing\"] }]";
+    let plan = parse(declared).expect("the file is valid").standalone_plan();
+    assert_eq!(plan.resources[1].1["queues"][0], QueueId(1).to_string());
 }

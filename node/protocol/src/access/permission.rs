@@ -185,7 +185,7 @@ impl<'de> Deserialize<'de> for Permissions {
 }
 
 /// The names of the built-in roles. A custom role cannot have one of them.
-pub const BUILT_IN_ROLES: [&str; 5] = ["owner", "administrator", "supervisor", "agent", "read_only"];
+pub const BUILT_IN_ROLES: [&str; 5] = routing::roles::BUILT_IN;
 
 /// Returns the permissions of the built-in role `name`, or `None` if there is no such role.
 pub fn built_in_role(name: &str) -> Option<Permissions> {

@@ -92,7 +92,7 @@ async fn settings_round_trip() {
         json!({"language.ja": "Japanese"})
     );
     let agent = json!({
-        "name": "carl", "skills": {"language.ja": 7}, "queues": [QUEUE], "can_self_assign": true, "supervisor": false,
+        "name": "carl", "skills": {"language.ja": 7}, "queues": [QUEUE], "can_self_assign": true, "role": "agent", "teams": [],
         "capacity": {"total": 4, "interruptible": 6, "channels": {
             "web_chat": {"concurrent_max": 3, "cost": 1, "exclusive": false, "interruptible": false},
             "email": {"concurrent_max": 3, "cost": 2, "exclusive": false, "interruptible": true}}},

@@ -26,15 +26,16 @@ export async function deskLink(agent) {
 export const loading = () => `kaiwa tenant export ${session.tenant} > tenant.toml\nkaiwa tenant load tenant.toml`;
 
 async function showAll({ root, go }, policy) {
-  const all = (await every("/agents", "agents")).map(({ id, presence, settings: { name, supervisor, queues, memberships = {}, skills } }) => ({
+  const all = (await every("/agents", "agents")).map(({ id, presence, settings: { name, role, teams, queues, memberships = {}, skills } }) => ({
     id,
     name,
-    role: supervisor ? t("Supervisor") : t("Agent"),
+    role: label(role),
+    teams: teams.join(", "),
     queues: [...new Set([...queues, ...Object.keys(memberships)])].map((queue) => policy.queues[queue]?.name).sort().join(", "),
     skills: Object.entries(skills).map((skill) => skill.join(" ")).join(", "),
     state: label(presenceOf(presence)),
   })).sort(byName);
-  const texts = ["name", "role", "queues", "skills", "state"];
+  const texts = ["name", "role", "teams", "queues", "skills", "state"];
   const [rows, more] = [table([plain("name", ({ id }) => go({ id })), ...texts.slice(1).map((name) => plain(name))], []), quiet("")];
   const find = (text) => {
     const found = all.filter((one) => texts.some((name) => one[name].toLowerCase().includes(text.toLowerCase())));
@@ -62,9 +63,10 @@ async function showOne(view, policy) {
   const { root, params, go } = view;
   const isNew = params.id === "new";
   const id = isNew ? newId("agt") : params.id;
-  const known = choicesOf(policy);
+  const [{ roles }, teams] = await Promise.all([get("/roles"), every("/resources/team", "resources")]);
+  const known = { ...choicesOf(policy), role: roles.map(({ name, built_in }) => [name, built_in ? label(name) : name]), teams: teams.map(({ name }) => [name, name]) };
   const settings = isNew ? newAgent("", known.que.slice(0, 1).map(([queue]) => queue)) : (await get(`/agents/${id}`)).settings;
-  const edited = await form("AgentBody", settings, view.edited, { known, first: ["name", "supervisor", "queues", "skills", "capacity"] });
+  const edited = await form("AgentBody", settings, view.edited, { known, first: ["name", "role", "teams", "queues", "skills", "capacity"] });
   const save = async (force) => {
     if (!edited.reportValidity()) return;
     // A membership alone would keep them in a queue that was taken from the list.

@@ -45,7 +45,7 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   await call("PUT", of(`/queues/${idOf("que")}`), { name: queue, ...(days ? { calendar: idOf("cal"), when_closed: "wait" } : {}) });
   const links = [];
   for (const name of people) {
-    await call("PUT", of(`/agents/${idOf("agt", name)}`), { name, queues: [idOf("que")], supervisor: name === people[0] });
+    await call("PUT", of(`/agents/${idOf("agt", name)}`), { name, queues: [idOf("que")], role: name === people[0] ? "supervisor" : "agent" });
     links.push({ name, ...(await deskLink(idOf("agt", name))) });
   }
   // Said now, so that a second queue changes nothing by itself.

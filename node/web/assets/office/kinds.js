@@ -132,6 +132,8 @@ export const KINDS = {
   webrtc: { title: t("Calls in chats"), doc: "administrators/webrtc-calls.md", naming: { secret: "secret" } },
   campaign: { title: t("Campaigns"), doc: "administrators/campaigns.md", naming: { account: "channel", consent_field: "customer_field" } },
   ...BOT_KINDS,
+  role: { title: t("Roles"), doc: "administrators/roles.md", fresh: () => ({ permissions: ["conversations:handle"] }) },
+  team: { title: t("Teams"), doc: "administrators/roles.md", first: ["description", "queues"] },
   canned_response: { title: t("Canned responses") },
   tag: { title: t("Tags") },
   disposition: { title: t("Dispositions") },

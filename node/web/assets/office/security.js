@@ -40,7 +40,7 @@ async function showRoles(view) {
   command(loading());
   const none = (error) => (error.status === 404 ? undefined : Promise.reject(error));
   const [agents, login, address] = await Promise.all([every("/agents", "agents"), get("/login").catch(none), publicAddress()]);
-  const supervisors = agents.filter(({ settings }) => settings.supervisor).map(({ settings }) => settings.name).sort();
+  const supervisors = agents.filter(({ settings }) => ["owner", "administrator", "supervisor"].includes(settings.role)).map(({ settings }) => settings.name).sort();
   const rows = [
     { role: t("Agent"), rights: t("Their own conversations, and what waits in their queues."), who: t("{} agents", agents.length - supervisors.length) },
     { role: t("Supervisor"), rights: t("All conversations, the wallboard and reports. No settings."), who: supervisors.join(", ") },

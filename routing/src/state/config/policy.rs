@@ -29,7 +29,7 @@ pub(crate) fn activate(
     by: &Principal,
     note: &str,
 ) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     validate::length("note", note.len(), limits::REMARK_MAX_BYTES)?;
     let current = d.base().policy_version();
     if let Some(expected) = expected.filter(|expected| *expected != current) {

@@ -177,11 +177,12 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
     let settings = Arc::new(settings.clone());
     match d.agent(id).is_ok() {
         true => {
-            let supervises = settings.supervisor;
             let row = d.agent_mut(id)?;
+            let keeps_role = row.settings.role == settings.role || crate::roles::is_supervisory(&settings.role);
+            let keeps_rights = keeps_role && row.settings.teams == settings.teams;
             row.settings = settings;
             row.trim_recent();
-            if !supervises {
+            if !keeps_rights {
                 participants::loses_rights(d, id)?;
             }
         }
@@ -222,6 +223,11 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
                 "the agent's weight in a queue must be at least 1",
             ));
         }
+    }
+    validate::name("role", &s.role)?;
+    validate::at_most("number of teams", s.teams.len(), limits::AGENT_TEAMS_MAX)?;
+    if let Some(missing) = s.resources().find(|resource| d.resource(resource).is_none()) {
+        return Err(Rejection::UnknownResource(missing.to_string()));
     }
     validate::agent_attributes(&s.attributes)?;
     validate::at_most("number of channels", s.capacity.channels.len(), limits::CHANNELS_MAX)?;
@@ -318,7 +324,7 @@ pub(crate) fn rules(
 
 /// Validates a command that only adds a record to the audit log.
 pub(crate) fn note_change(d: &Draft<'_>, did: &str, to: &str, by: &Principal) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     validate::name("audit action", did)?;
     validate::length("audit target", to.len(), limits::REMARK_MAX_BYTES)?;
     Ok(d.receipt())

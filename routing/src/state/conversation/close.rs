@@ -33,7 +33,7 @@ pub(crate) fn close(
     match by {
         Author::Customer | Author::System => {}
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
     }
     let (outcome, resolved) = classify_outcome(d, id, by, resolved)?;
@@ -389,7 +389,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } => {
             return Err(validate::not_yours());
         }
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
     }
     // A call cannot be reopened, because the caller has hung up.
     if let Some(until_ms) = row.service.ended_at_ms.filter(|_| row.is_call()) {

@@ -40,7 +40,7 @@ pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Re
         Author::Customer | Author::System => {}
         _ if !row.open() => return Err(validate::wrong_state(row, "open")),
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
         Author::External { name } if row.features().external_participants.iter().any(|one| one.name == *name) => {}
         Author::External { .. } => return Err(validate::not_yours()),
@@ -146,17 +146,8 @@ fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
 
 pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: &Body) -> Result<Receipt, Rejection> {
     validate::body(body)?;
-    let row = d.conversation(id)?;
-    let who = d.agent(agent)?;
-    let serves = row.queue.is_some_and(|queue| who.settings.queues.contains_key(&queue));
-    let had = row.stage.agent() == Some(agent)
-        || row.is_offered_to(agent)
-        || row.offers.last_agent == Some(agent)
-        || row.role_of(agent).is_some()
-        || row.features().mentioned.contains(&agent);
-    if !(serves || had || who.settings.supervisor) {
-        return Err(validate::not_yours());
-    }
+    d.conversation(id)?;
+    d.agent(agent)?;
     let seq = d.entry(
         id,
         EntryKind::Note {

@@ -557,11 +557,16 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Res
 }
 
 /// Assigns a waiting or snoozed conversation to an agent at their own request.
-pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
+pub(crate) fn pull(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    supervising: bool,
+) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let who = d.agent(agent)?;
     must_be_connected(who)?;
-    if !(who.settings.can_self_assign || who.settings.supervisor) {
+    if !(who.settings.can_self_assign || supervising) {
         return Err(Rejection::NotPermitted {
             why: "self-assignment requires the agent's `can_self_assign` setting or the supervisor role".to_owned(),
         });
@@ -570,7 +575,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     if row.stage != Stage::Waiting && !defer {
         return Err(validate::wrong_state(row, "waiting"));
     }
-    if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
+    if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !supervising {
         return Err(Rejection::NotEligible {
             why: "the agent is not a member of the queue".to_owned(),
         });
@@ -592,7 +597,7 @@ pub(crate) fn assign_manually(
     agent: AgentId,
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     let row = d.conversation(id)?;
     if !row.open() {
         return Err(validate::wrong_state(row, "open"));

@@ -270,11 +270,6 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
         return Err(validate::invalid("role", why));
     }
     let who = d.agent(agent)?;
-    if !who.settings.supervisor {
-        return Err(Rejection::NotPermitted {
-            why: "only a supervisor may join a conversation without an invitation".to_owned(),
-        });
-    }
     must_be_connected(who)?;
     let row = d.conversation(id)?;
     if !row.open() {
@@ -456,12 +451,13 @@ pub(crate) fn is_offline(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) 
     go(d, id, agent, is)
 }
 
-/// Ends an agent's monitor, whisper and barge roles when they are no longer a supervisor.
+/// Ends an agent's monitor, whisper and barge roles when their permissions may have narrowed. If they are still
+/// permitted to, they can join again.
 pub(crate) fn loses_rights(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     let theirs: Vec<_> = d.base().conversations_of_agent(agent).collect();
     for id in theirs {
         if d.conversation(id)?.role_of(agent).is_some_and(Role::supervises) {
-            go(d, id, agent, "no longer a supervisor")?;
+            go(d, id, agent, "permissions changed")?;
         }
     }
     Ok(())

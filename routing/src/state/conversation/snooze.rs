@@ -105,7 +105,7 @@ pub(crate) fn snooze_until(
     }
     match by {
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Customer if !owned => {}
         Author::System => {}
         Author::Customer | Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
@@ -157,7 +157,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     match by {
         Author::System => {}
         Author::Customer => start::is_present(d, id)?,
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         // Only the last agent or the awaited agent may cancel the snooze. The conversation is then reserved for them.
         Author::Agent { agent, .. } | Author::Participant { agent } => {
             let waited_for =
@@ -293,7 +293,7 @@ pub(crate) fn request_callback(
     match by {
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } => {
             return Err(validate::not_yours());
         }

@@ -266,9 +266,10 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
             let (author, body) = (Author::Customer, body.clone());
             return message::record_customer_message(d, id, EntryKind::Message { author, body }).map(Some);
         }
-        Some(by @ Principal::Agent(agent)) => match validate::supervisor(d, by) {
-            Ok(()) => Author::Supervisor(by.clone()),
-            Err(_) => Author::Agent {
+        // The role only selects how the message is labeled.
+        Some(by @ Principal::Agent(agent)) => match crate::roles::is_supervisory(&d.agent(*agent)?.settings.role) {
+            true => Author::Supervisor(by.clone()),
+            false => Author::Agent {
                 agent: *agent,
                 epoch: d.conversation(id)?.epoch,
             },

@@ -39,7 +39,7 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     match by {
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
-        Author::Supervisor(principal) => validate::supervisor(d, principal)?,
+        Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
@@ -62,12 +62,13 @@ pub(crate) fn transfer(
     by: AgentId,
     epoch: Epoch,
     target: &TransferTarget,
+    supervising: bool,
 ) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
-    let supervised = d.agent(by)?.settings.supervisor;
+    d.agent(by)?;
     let stage = row.stage;
     match stage {
-        Stage::Assigned { .. } | Stage::Paused { .. } if supervised => validate::current(row, epoch)?,
+        Stage::Assigned { .. } | Stage::Paused { .. } if supervising => validate::current(row, epoch)?,
         _ => _ = validate::owner(d, id, by, epoch)?,
     }
     let (Some(from), Some(old_queue)) = (stage.agent(), d.conversation(id)?.queue) else {
@@ -126,7 +127,7 @@ pub(crate) fn change(
     by: &Principal,
     change: &Override,
 ) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     let row = d.conversation(id)?;
     if !row.open() {
         return Err(validate::wrong_state(row, "open"));

@@ -138,6 +138,7 @@ fn transfer(epoch: u64, to: u128) -> Command {
         by: MIA,
         epoch: Epoch(epoch),
         target: TransferTarget::Queue(QueueId(to)),
+        supervising: false,
     }
 }
 
@@ -164,9 +165,9 @@ fn calendar(zone: &str, open_ms: Millis) -> Command {
 
 #[test]
 fn reusing_a_number_for_another_command_is_rejected() {
-    let agent = |supervisor| {
+    let agent = |can_self_assign| {
         let settings = AgentSettings {
-            supervisor,
+            can_self_assign,
             ..AgentSettings::default()
         };
         Command::PutAgent { agent: MIA, settings }

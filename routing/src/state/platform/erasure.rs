@@ -44,7 +44,7 @@ pub(crate) fn erase_listed(
     customers: &[CustomerId],
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     has_keys(d)?;
     let most = limits::ERASE_BATCH_MAX;
     validate::at_most("number of conversations", conversations.len(), most)?;

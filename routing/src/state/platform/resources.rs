@@ -9,6 +9,8 @@ use crate::event::{Event, Receipt};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::resources::{BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion};
+use crate::roles;
+use crate::state::conversation::participants;
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};
 
@@ -27,7 +29,7 @@ pub(crate) fn change(
     by: &Principal,
     note: &str,
 ) -> Result<Receipt, Rejection> {
-    validate::supervisor(d, by)?;
+    validate::staff(d, by)?;
     validate::length("note", note.len(), limits::REMARK_MAX_BYTES)?;
     validate::at_most(
         "number of configuration changes",
@@ -93,10 +95,36 @@ pub(crate) fn change(
     )?;
     check_dependencies(d, changes)?;
     sign_out_deleted_bots(d, changes)?;
+    update_members(d, changes)?;
     Ok(Receipt {
         seq: Some(version),
         ..d.receipt()
     })
+}
+
+/// Rejects the deletion of a role or team that an agent has. If one is redefined, its members stop monitoring
+/// conversations, because they may no longer be permitted to.
+fn update_members(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
+    for ResourceChange { resource, content, .. } in changes {
+        if ![roles::ROLE_KIND, roles::TEAM_KIND].contains(&resource.kind.as_str()) {
+            continue;
+        }
+        let agents = d.stored().agents.iter();
+        let members: Vec<_> = agents
+            .filter(|(_, agent)| agent.settings.refers_to(resource))
+            .map(|(id, _)| *id)
+            .collect();
+        if content.is_none() && !members.is_empty() {
+            return Err(Rejection::InUse {
+                what: resource.to_string(),
+                by: "agents".to_owned(),
+            });
+        }
+        for agent in members {
+            participants::loses_rights(d, agent)?;
+        }
+    }
+    Ok(())
 }
 
 /// Signs out the agent account of each bot that `changes` deletes. This cannot wait for a later command, because
@@ -152,6 +180,10 @@ fn named(resource: &ResourceId) -> Result<(), Rejection> {
         if text.chars().any(char::is_control) {
             return Err(validate::invalid(what, "must not contain control characters"));
         }
+    }
+    if resource.kind == roles::ROLE_KIND && roles::BUILT_IN.contains(&resource.name.as_str()) {
+        let why = format!("`{}` is a built-in role and cannot be changed", resource.name);
+        return Err(validate::invalid("resource name", why));
     }
     Ok(())
 }

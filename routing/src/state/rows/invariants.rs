@@ -105,9 +105,11 @@ impl Tenant {
         let owned = matches!(row.stage, Stage::Assigned { .. } | Stage::Paused { .. });
         let mut seen: Vec<AgentId> = row.owner().into_iter().collect();
         for (agent, role) in &extras.participants {
-            let may = self.stored.agents.get(agent).is_some_and(|who| {
-                who.presence != Presence::Offline && (who.settings.supervisor || !role.supervises())
-            });
+            let may = self
+                .stored
+                .agents
+                .get(agent)
+                .is_some_and(|who| who.presence != Presence::Offline);
             let here = if role.supervises() { row.open() } else { owned };
             holds('C', may && here && !seen.contains(agent), || {
                 format!(

@@ -32,6 +32,8 @@ pub(super) struct OnConversation<'a> {
     /// The epoch (assignment number) to use in the command.
     pub(super) epoch: Option<Epoch>,
     pub(super) view: Option<Arc<ConversationView>>,
+    /// Whether the caller may manage the conversation. It is determined only for transfers and self-assignments.
+    pub(super) supervising: bool,
 }
 
 impl OnConversation<'_> {
@@ -155,6 +157,7 @@ impl OnConversation<'_> {
                 by: self.agent()?,
                 epoch: self.named_epoch()?,
                 target: to.into(),
+                supervising: self.supervising,
             },
             ClientFrame::FinishWrapUp { epoch, disposition, .. } => Command::FinishWrapUp {
                 conversation,
@@ -188,7 +191,11 @@ impl OnConversation<'_> {
                 epoch,
                 reason,
             },
-            ClientFrame::Pull { .. } => Command::Pull { conversation, agent },
+            ClientFrame::Pull { .. } => Command::Pull {
+                conversation,
+                agent,
+                supervising: self.supervising,
+            },
             _ => return Err(not_a_command()),
         })
     }

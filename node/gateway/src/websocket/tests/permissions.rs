@@ -31,7 +31,7 @@ async fn revoked_access_closes_socket_with_1008() {
     let supervisor = format!("supervisor:{}", { SUPERVISOR.0 });
     let demoted = ends(&supervisor, |world| {
         let settings = AgentSettings {
-            supervisor: false,
+            role: "agent".to_owned(),
             ..world.settings(SUPERVISOR)
         };
         let agent = SUPERVISOR;

@@ -135,7 +135,7 @@ impl World {
             agent: SUPERVISOR,
             settings: AgentSettings {
                 name: "boss".to_owned(),
-                supervisor: true,
+                role: "supervisor".to_owned(),
                 disconnect_grace_ms: 30_000,
                 ..AgentSettings::default()
             },
@@ -457,7 +457,7 @@ impl GatewayBackend for Node {
                 let view = view.ok_or_else(|| Problem::forbidden("no such agent"))?;
                 let (agent, settings) = (view.agent, view.settings);
                 match role {
-                    "supervisor" if !settings.supervisor => return Err(Problem::forbidden("no supervisor")),
+                    "supervisor" if settings.role != "supervisor" => return Err(Problem::forbidden("no supervisor")),
                     "supervisor" => (number, IdentityKind::Supervisor { agent, settings }),
                     _ => (number, IdentityKind::Agent { agent, settings }),
                 }

@@ -131,6 +131,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             by: agent,
             epoch,
             target: TransferTarget::Queue(QueueId(any.0)),
+            supervising: false,
         },
         4 => Command::Close {
             conversation,

@@ -159,7 +159,11 @@ impl<'a> LlmClient<'a> {
             .core
             .query(self.tenant, query::Resource { id, version: None })
             .await?;
-        Ok(found.and_then(|one| serde_json::from_str(one.body.as_deref()?).ok()))
+        let Some(body) = found.and_then(|one| one.body) else {
+            return Ok(None);
+        };
+        let unsealer = self.core.secrets().ok_or_else(Problem::internal)?;
+        Ok(Some(unsealer.resource(self.tenant, &body)?))
     }
 
     /// Redacts each text fragment and joins the results. Card numbers are removed, and both the tenant's and the

@@ -434,8 +434,8 @@ impl ChannelSender {
 
     /// Returns a signed URL from which a provider or a customer can download a file.
     fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
-        let directory = self.leader.directory.read().clone();
-        let near = (&*directory, self.leader.shards.node().0);
+        let keys = self.leader.unsealer();
+        let near = (&keys, self.leader.shards.node().0);
         let url = files::routes::signed_url(near, self.tenant, file.file, FILE_LINK_TTL_S);
         url.ok_or_else(|| format!("no download link is available yet for the file {}", file.name))
     }

@@ -23,13 +23,13 @@ use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
-use protocol::token::TenantKey;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::state::Tenant;
+use runtime::encryption::Keyring;
 use runtime::error::EngineError;
 use runtime::limits::{COMMAND_DEADLINE, JSON_COMMAND_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
 use runtime::workers::Workers;
@@ -568,9 +568,9 @@ impl Engine {
         state.read().tenant(tenant)?.conversation(conversation)
     }
 
-    /// Returns the token key with the ID `kid` and the tenant that owns it, from the local cluster metadata.
-    pub fn tenant_key(&self, kid: &str) -> Option<(TenantId, TenantKey)> {
-        self.metadata().keys.get(kid).cloned()
+    /// Returns the operator's encryption keys on this node.
+    pub fn keyring(&self) -> &Keyring {
+        self.inner.replicas.keyring()
     }
 
     /// Creates a tenant on the shard with the fewest tenants and initializes its encryption keys, or renames an
@@ -603,15 +603,6 @@ impl Engine {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
             begun => begun.map(|_| ()),
         }
-    }
-
-    /// Adds or replaces a key that verifies the tenant's tokens.
-    ///
-    /// # Errors
-    /// Returns an error if the tenant is unknown, another tenant has a key with the same ID, or the cluster is
-    /// unavailable.
-    pub async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
-        self.propose_metadata(MetadataCommand::PutKey { tenant, key }).await
     }
 
     /// Removes the tenant's token key with the ID `kid`.

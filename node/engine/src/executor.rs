@@ -13,6 +13,7 @@ use runtime::error::EngineError;
 
 use crate::access_log::AccessLogDedup;
 use crate::query::{self, AnyOutput, AnyQuery, Query, is_full};
+use crate::secrets::Unsealer;
 
 /// An executor of commands and queries: a node's engine, or a test double.
 #[async_trait]
@@ -37,6 +38,10 @@ pub trait CommandExecutor: Send + Sync + 'static {
     /// Returns an agent's name from local, possibly stale data, or `None` if this node does not know the agent.
     fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
         Some(self.agent_settings(tenant, agent)?.name.clone())
+    }
+    /// Returns a decryptor of tenants' secrets, or `None` if this executor has no access to them.
+    fn secrets(&self) -> Option<Unsealer> {
+        None
     }
     /// Returns the cache of recently audited conversation views, or `None` to audit every view.
     fn access_log_dedup(&self) -> Option<&AccessLogDedup> {

@@ -35,6 +35,7 @@ pub mod query;
 pub mod replicas;
 pub mod reports;
 pub mod rpc;
+pub mod secrets;
 pub mod service;
 pub mod store;
 pub mod subscriptions;

@@ -13,6 +13,7 @@ use protocol::login::Login;
 use protocol::token::TenantKey;
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
+use runtime::encryption::WrappedKey;
 use runtime::limits::REQUEST_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -35,8 +36,11 @@ pub struct TenantRecord {
 pub struct ClusterMetadata {
     /// All tenants, by ID.
     pub tenants: BTreeMap<TenantId, TenantRecord>,
-    /// The keys that verify tokens, each with its owning tenant, by key ID (`kid`).
+    /// The keys that verify tokens, each with its owning tenant, by key ID (`kid`). HS256 material is sealed, so
+    /// read it through `Unsealer::token_key`.
     pub keys: BTreeMap<String, (TenantId, TenantKey)>,
+    /// The key that seals each tenant's secrets.
+    pub data_keys: BTreeMap<TenantId, WrappedKey>,
     /// The public URL of each node, by node ID.
     pub nodes: BTreeMap<u64, String>,
     /// The IDs of draining nodes. Clients are not redirected to them.
@@ -101,6 +105,16 @@ pub enum MetadataCommand {
         tenant: TenantId,
         /// The ID of the key to remove.
         kid: String,
+    },
+    /// Stores a tenant's data key if the current one equals `replaces`, and otherwise does nothing. The first key
+    /// therefore wins, and can only be replaced by a rewrapped copy.
+    PutDataKey {
+        /// The tenant that owns the key.
+        tenant: TenantId,
+        /// The key to store.
+        key: WrappedKey,
+        /// The key that the tenant is expected to have.
+        replaces: Option<WrappedKey>,
     },
     /// Records a node's public URL and clears its draining flag.
     PutNode {
@@ -207,6 +221,15 @@ impl ClusterMetadata {
                     });
                 }
                 self.keys.remove(&kid);
+                MetadataReply::Done
+            }
+            MetadataCommand::PutDataKey { tenant, key, replaces } => {
+                if !self.tenants.contains_key(&tenant) {
+                    return MetadataReply::Refused(Rejection::UnknownTenant);
+                }
+                if self.data_keys.get(&tenant) == replaces.as_ref() {
+                    self.data_keys.insert(tenant, key);
+                }
                 MetadataReply::Done
             }
             MetadataCommand::PutNode { node, url } => {
@@ -419,6 +442,7 @@ pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn 
     let mut state = ClusterMetadata::clone(&host.own);
     state.tenants.retain(|id, _| *id == tenant);
     state.keys.retain(|_, (owner, _)| *owner == tenant);
+    state.data_keys.retain(|id, _| *id == tenant);
     state.logins.retain(|id, _| *id == tenant);
     state.staff.retain(|(id, _), _| *id == tenant);
     host.show(state);

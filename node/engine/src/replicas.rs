@@ -8,6 +8,7 @@ use cluster::state_machine::{ShardId, StateMachine, StateMachineFactory};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::state::State;
+use runtime::encryption::Keyring;
 use runtime::workers::Workers;
 use tokio::sync::{Mutex, mpsc, watch};
 
@@ -31,6 +32,7 @@ struct Inner {
     directory: SharedMetadata,
     metadata_changes: watch::Sender<()>,
     rights: RightsVersion,
+    keyring: Keyring,
     workers: Workers,
     figures: ActorMetrics,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
@@ -57,6 +59,7 @@ impl Replicas {
             directory,
             metadata_changes: watch::Sender::new(()),
             rights: RightsVersion::default(),
+            keyring: Keyring::default(),
             workers: Workers::default(),
             figures: ActorMetrics::default(),
             parts: RwLock::default(),
@@ -115,6 +118,7 @@ impl Replicas {
                 state: replica.state,
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
+                keyring: self.inner.keyring.clone(),
                 figures: self.inner.figures.clone(),
                 metadata_changes: self.metadata_changes(),
                 sinks: sinks.clone(),
@@ -155,6 +159,11 @@ impl Replicas {
     /// Returns the counter that increases when this node applies a change to agents or token keys.
     pub fn rights(&self) -> &RightsVersion {
         &self.inner.rights
+    }
+
+    /// Returns the operator's encryption keys on this node.
+    pub fn keyring(&self) -> &Keyring {
+        &self.inner.keyring
     }
 
     /// Returns the node's background workers.

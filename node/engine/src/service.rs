@@ -40,6 +40,7 @@ use self::request_key::RequestKey;
 use self::signed::new_key;
 use crate::metadata::MetadataCommand;
 use crate::query::{self, Query};
+use crate::secrets::{hidden_fields, seal_change};
 
 /// The services that routes and workers share. Cheap to clone.
 #[derive(Clone)]
@@ -157,9 +158,41 @@ impl AppState {
             version: None,
         };
         let found = self.query(tenant, question).await?;
-        let said = found.and_then(|version| version.body);
-        said.map(|said| serde_json::from_str(&said).map_err(|_| Problem::internal()))
-            .transpose()
+        let Some(body) = found.and_then(|version| version.body) else {
+            return Ok(None);
+        };
+        if !T::HIDDEN.is_empty() && !self.backend.metadata().data_keys.contains_key(&tenant) {
+            self.backend.refresh_metadata().await?;
+        }
+        Ok(Some(self.backend.unsealer().resource(tenant, &body)?))
+    }
+
+    /// Encrypts a secret with the tenant's data key. Call this before the secret becomes part of a command. The same
+    /// plaintext always gives the same result.
+    ///
+    /// # Errors
+    /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key. Also fails if the tenant is
+    /// unknown or the cluster is unavailable.
+    pub async fn seal(&self, tenant: TenantId, plaintext: &str) -> Result<String, Problem> {
+        Ok(self.backend.ensure_data_key(tenant).await?.seal(plaintext))
+    }
+
+    /// Decrypts a value from [`Self::seal`].
+    ///
+    /// # Errors
+    /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key, and `internal` (500) if the
+    /// value was not sealed for this tenant.
+    pub fn unseal(&self, tenant: TenantId, sealed: &str) -> Result<String, Problem> {
+        Ok(self.backend.unsealer().data_key(tenant)?.unseal(sealed)?)
+    }
+
+    /// Returns the tenant's token key with the ID `kid` in plaintext, or `None` if the tenant has no such key.
+    ///
+    /// # Errors
+    /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key.
+    pub fn token_key(&self, tenant: TenantId, kid: &str) -> Result<Option<TenantKey>, Problem> {
+        let found = self.backend.unsealer().token_key(kid)?;
+        Ok(found.filter(|(owner, _)| *owner == tenant).map(|(_, key)| key))
     }
 
     /// Converts a conversation to its API representation, with only the fields that the caller may see.
@@ -205,15 +238,11 @@ impl AppState {
     /// # Errors
     /// Returns an error if a new key cannot be stored in the cluster metadata.
     pub async fn signing_key(&self, tenant: TenantId, kid: String) -> Result<TenantKey, Problem> {
-        if let Some((_, key)) = self.backend.metadata().keys.get(&kid) {
-            return Ok(key.clone());
+        if let Some(key) = self.token_key(tenant, &kid)? {
+            return Ok(key);
         }
         let key = new_key(kid);
-        let put = MetadataCommand::PutKey {
-            tenant,
-            key: key.clone(),
-        };
-        self.backend.update_metadata(put).await?;
+        self.backend.put_key(tenant, key.clone()).await?;
         Ok(key)
     }
 
@@ -280,11 +309,20 @@ impl AppState {
         Ok(removed)
     }
 
-    /// Commits a command under the caller's idempotency key and returns its receipt. It does not check access.
+    /// Commits a command under the caller's idempotency key and returns its receipt. It does not check access. The
+    /// write-only fields of resources are sealed first.
     ///
     /// # Errors
     /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
-    pub async fn submit(&self, identity: &Identity, key: RequestKey, command: Command) -> Reply<ReceiptBody> {
+    pub async fn submit(&self, identity: &Identity, key: RequestKey, mut command: Command) -> Reply<ReceiptBody> {
+        if let Command::ChangeResources { changes, .. } = &mut command
+            && changes.iter().any(|change| !hidden_fields(change).is_empty())
+        {
+            let data_key = self.backend.ensure_data_key(identity.tenant).await?;
+            changes
+                .iter_mut()
+                .try_for_each(|change| seal_change(&data_key, change))?;
+        }
         let key = Some(identity.key(key.instance, key.number));
         let receipt = commands::submit(&*self.backend, identity, key, command).await?;
         Ok(axum::Json(receipt.into()))

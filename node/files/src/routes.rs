@@ -13,8 +13,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
-use engine::metadata::ClusterMetadata;
 use engine::query::{self, FileState};
+use engine::secrets::Unsealer;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::signed::{SignedToken, tenant_of};
@@ -520,19 +520,15 @@ pub async fn ensure_link_key(state: &AppState, tenant: TenantId) -> Result<(), P
 ///
 /// The URL points to the node with the ID `near` if possible, and otherwise to the first node that is not draining.
 /// Returns `None` if the tenant has no signing key yet or no such node has a public address.
-pub fn signed_url(
-    (directory, near): (&ClusterMetadata, u64),
-    tenant: TenantId,
-    file: FileId,
-    for_s: u64,
-) -> Option<String> {
-    let (_, key) = directory.keys.get(&link_key(tenant))?;
+pub fn signed_url((keys, near): (&Unsealer, u64), tenant: TenantId, file: FileId, for_s: u64) -> Option<String> {
+    let (_, key) = keys.token_key(&link_key(tenant)).ok()??;
+    let directory = &*keys.metadata;
     let staying = |(node, _): &(&u64, &String)| !directory.draining.contains(node);
     let mut staying = directory.nodes.iter().filter(staying);
     let first = staying.clone().next();
     let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
     let exp = unix_now_s() + for_s;
-    let signed = LinkClaims { file, exp }.sign(tenant, key).ok()?;
+    let signed = LinkClaims { file, exp }.sign(tenant, &key).ok()?;
     Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
@@ -580,8 +576,8 @@ pub async fn download(
                 )
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
-            let key = state.backend.metadata().keys.get(&link_key(tenant)).cloned();
-            let said = key.and_then(|(_, key)| LinkClaims::read(signed, &key));
+            let key = state.token_key(tenant, &link_key(tenant))?;
+            let said = key.and_then(|key| LinkClaims::read(signed, &key));
             said.filter(|said| said.file == file).ok_or_else(wrong)?;
             match find(&state, tenant, file).await? {
                 FileState::Whole(head) => (tenant, head),

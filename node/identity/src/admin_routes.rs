@@ -10,6 +10,7 @@ use engine::{AppState, Reply};
 use protocol::login::Login;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
+use runtime::secrets::hash_token;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -70,7 +71,7 @@ pub async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(login): JsonBody<Login>,
+    JsonBody(mut login): JsonBody<Login>,
 ) -> Result<StatusCode, Problem> {
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
@@ -82,6 +83,10 @@ pub async fn put(
     state
         .audit_change(&admin.within(tenant), "put_login", &login.issuer)
         .await?;
+    if let Some(secret) = &mut login.client_secret {
+        *secret = state.seal(tenant, secret).await?;
+    }
+    login.scim_token = login.scim_token.as_deref().map(hash_token);
     let login = Some(login);
     state
         .backend

@@ -178,9 +178,13 @@ fn session_cookie(state: &AppState, session: Option<LoginSession>, (tenant, key)
 
 fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
     let directory = state.backend.metadata();
-    let key = directory.keys.get(&login_key_id(tenant)).map(|(_, key)| key.clone());
-    let login = directory.logins.get(&tenant).cloned().zip(key);
-    login.ok_or_else(|| {
+    let unavailable = |problem: runtime::problem::Problem| LoginError::Denied(problem.detail);
+    let key = state.token_key(tenant, &login_key_id(tenant)).map_err(unavailable)?;
+    let mut login = directory.logins.get(&tenant).cloned();
+    if let Some(secret) = login.as_mut().and_then(|login| login.client_secret.as_mut()) {
+        *secret = state.unseal(tenant, secret).map_err(unavailable)?;
+    }
+    login.zip(key).ok_or_else(|| {
         LoginError::Denied(
             "single sign-on is not configured for this workspace: ask an administrator for a sign-in link".to_owned(),
         )

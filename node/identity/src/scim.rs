@@ -124,7 +124,11 @@ async fn authenticate(
     // Reuse the comparison for admin API keys.
     let name = "provisioning".to_owned();
     let known = AdminKeys::new(&Vec::from_iter(key.map(|key| AdminKey { name, key })));
-    let provisioning = known.check(bearer(request.headers()).unwrap_or_default());
+    let provisioning = known.check(
+        &bearer(request.headers())
+            .map(runtime::secrets::hash_token)
+            .unwrap_or_default(),
+    );
     match (tenant, provisioning) {
         (Some(tenant), Ok(name)) => {
             request.extensions_mut().insert(Administrator(name).within(tenant));

@@ -108,7 +108,7 @@ pub struct AuthSettings {
     pub allowed_origins: Vec<String>,
 }
 
-/// A named key for the admin API. Its `Debug` output redacts the secret.
+/// A named key for the admin API or for encryption. Its `Debug` output redacts the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AdminKey {
     /// The key's name, which identifies the administrator in the audit log and in the commands that they submit.
@@ -222,6 +222,8 @@ pub struct NodeConfig {
     pub auth: AuthSettings,
     /// The limits on client connections, request rates and buffers.
     pub limits: LimitSettings,
+    /// The operator's keys that protect tenants' secrets. The first one encrypts, and all of them decrypt.
+    pub encryption_keys: Vec<AdminKey>,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
     /// The private destinations that tenants may configure (`egress.allow`).

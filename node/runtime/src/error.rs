@@ -47,6 +47,11 @@ pub enum EngineError {
         /// The Raft log format version that the cluster currently uses.
         on: u16,
     },
+    /// This node lacks the operator's key that protects the tenant's secrets.
+    #[error(
+        "this node cannot decrypt the tenant's secrets; the operator must add the missing key to `encryption.keys`"
+    )]
+    EncryptionKeyUnavailable,
 }
 
 /// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
@@ -79,6 +84,7 @@ impl EngineError {
             Self::Internal(_) => "internal",
             Self::DiskFull => "disk_full",
             Self::NotSwitchedOn { .. } => "feature_not_enabled",
+            Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
         }
     }
 
@@ -100,7 +106,7 @@ impl EngineError {
             },
             Self::UnknownTenant => 404,
             Self::NotSwitchedOn { .. } => 409,
-            Self::NoLeader | Self::Stopping => 503,
+            Self::NoLeader | Self::Stopping | Self::EncryptionKeyUnavailable => 503,
             Self::Overloaded { .. } => 429,
             Self::OutcomeUnknown => 504,
             Self::Internal(_) => 500,

@@ -26,6 +26,7 @@ pub mod certificate;
 pub mod clock;
 pub mod config;
 pub mod egress;
+pub mod encryption;
 pub mod error;
 pub mod http_client;
 pub mod keyed_mutex;

@@ -579,6 +579,16 @@ pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }
 
+/// Counts a failure to decrypt a tenant's secret, by reason: `key_unavailable` or `corrupt`.
+pub fn unseal_failure(reason: &'static str) {
+    counter!("kaiwa_unseal_failures_total", "reason" => reason).increment(1);
+}
+
+/// Sets the number of tenants' data keys in one state: `current`, `previous`, `unwrapped` or `unavailable`.
+pub fn data_keys(state: &'static str, count: usize) {
+    gauge!("kaiwa_data_keys", "state" => state).set(count as f64);
+}
+
 /// Counts a configuration reload, by result: `ok` or `rejected`.
 pub fn config_reload(result: &'static str) {
     counter!("kaiwa_config_reloads_total", "result" => result).increment(1);

@@ -141,6 +141,7 @@ impl From<EngineError> for Problem {
             EngineError::NoLeader => Some(100),
             EngineError::OutcomeUnknown => Some(50),
             EngineError::Stopping => Some(500),
+            EngineError::EncryptionKeyUnavailable => Some(RETRY_AFTER_MS),
             EngineError::DiskFull => Some(DISK_FULL_RETRY_MS),
             EngineError::Rejected(_)
             | EngineError::UnknownTenant

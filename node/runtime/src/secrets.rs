@@ -14,3 +14,8 @@ pub fn random_secret() -> String {
 pub fn is_same_secret(given: &str, secret: &str) -> bool {
     Sha256::digest(given).ct_eq(&Sha256::digest(secret)).into()
 }
+
+/// Returns the SHA-256 hash of a long random token, encoded as URL-safe Base64. Store it in place of the token.
+pub fn hash_token(token: &str) -> String {
+    URL_SAFE_NO_PAD.encode(Sha256::digest(token))
+}

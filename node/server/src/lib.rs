@@ -141,6 +141,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         shards: engine.shards().clone(),
         https: https.clone(),
         admin_keys,
+        keyring: engine.keyring().clone(),
     });
     let node = node_control(&config, &engine, &reloader);
     features.push(Arc::new(ApiFeature { node }));
@@ -232,7 +233,8 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
     if let Err(open) = private::close(&config.node.data_dir) {
         tracing::warn!("{open}");
     }
-    let keys = config.auth.admin_keys.iter().map(|key| key.key.as_str());
+    let keys = config.auth.admin_keys.iter().chain(&config.encryption_keys);
+    let keys = keys.map(|key| key.key.as_str());
     let of_store = config.files.secret_key.iter().map(|secret| secret.0.as_str());
     if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(
@@ -256,6 +258,12 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
 async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedReplicas)> {
     let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
+    replicas.keyring().replace(&config.encryption_keys);
+    if config.encryption_keys.is_empty() {
+        tracing::warn!(
+            "no encryption key is configured, so anyone who can read the data directory or a backup can read tenants' secrets; set `encryption.keys`"
+        );
+    }
     let subscriptions = Subscriptions::new(rand::random(), directory);
     let cell = Arc::new(OnceLock::new());
     let service = NodeService {

@@ -1,7 +1,7 @@
 //! Reloads the node's configuration on SIGHUP or through the admin API.
 //!
 //! The file is validated as it is at startup, and an invalid file changes nothing. Certificates (for new connections),
-//! admin keys, `egress.allow` and the log filter take effect immediately.
+//! admin keys, encryption keys, `egress.allow` and the log filter take effect immediately.
 //! Other changes are reported and take effect at the next start.
 
 use std::path::PathBuf;
@@ -13,8 +13,9 @@ use gateway::listener::TlsCertificateStore;
 use parking_lot::Mutex;
 use protocol::status::ChangeBody;
 use runtime::config::NodeConfig;
-use runtime::config::settings::{ADMIN_KEYS, SETTINGS, Setting};
+use runtime::config::settings::{ADMIN_KEYS, ENCRYPTION_KEYS, SETTINGS, Setting};
 use runtime::egress::Egress;
+use runtime::encryption::Keyring;
 use runtime::{logging, metrics};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -34,6 +35,8 @@ pub struct Reloader {
     pub https: Option<TlsCertificateStore>,
     /// The keys that the admin API accepts. A reload replaces them.
     pub admin_keys: AdminKeys,
+    /// The operator's encryption keys. A reload replaces them.
+    pub keyring: Keyring,
     /// The client for outbound requests. A reload replaces its allowlist.
     pub egress: Egress,
 }
@@ -78,6 +81,8 @@ impl Reloader {
         running.auth.admin_keys.clone_from(&read.auth.admin_keys);
         self.egress.set_allowlist(read.egress.clone());
         running.egress.clone_from(&read.egress);
+        self.keyring.replace(&read.encryption_keys);
+        running.encryption_keys.clone_from(&read.encryption_keys);
         for path in live {
             let value = read.given.get(path).cloned().unwrap_or_default();
             running.given.insert(path.to_owned(), value);
@@ -99,7 +104,7 @@ impl Reloader {
     fn live(&self) -> Vec<&'static str> {
         let https = ["node.api_tls_cert_file", "node.api_tls_key_file"];
         let https = https.into_iter().filter(|_| self.https.is_some());
-        [EGRESS_ALLOW, LOG_FILTER, ADMIN_KEYS]
+        [EGRESS_ALLOW, LOG_FILTER, ADMIN_KEYS, ENCRYPTION_KEYS]
             .into_iter()
             .chain(https)
             .collect()
@@ -132,7 +137,11 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
     // Report that a secret changed without showing its value.
     let other_keys = running.auth.admin_keys != read.auth.admin_keys;
     let other_secret = running.files.secret_key != read.files.secret_key;
-    let hidden = [(ADMIN_KEYS, other_keys), (FILES_SECRET, other_secret)];
+    let hidden = [
+        (ADMIN_KEYS, other_keys),
+        (FILES_SECRET, other_secret),
+        (ENCRYPTION_KEYS, running.encryption_keys != read.encryption_keys),
+    ];
     let is_other = |change: &ChangeBody| change.from != change.to || hidden.contains(&(&change.setting, true));
     settings.filter(is_other).collect()
 }

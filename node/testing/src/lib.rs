@@ -52,6 +52,7 @@ use engine::metadata::{ClusterMetadata, MetadataCommand, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
 };
+use engine::secrets::Unsealer;
 use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use engine::service::backend::{Authenticator, Backend, BackupStream};
 use engine::store::state_machine::{self, SharedState};
@@ -64,6 +65,7 @@ use routing::ids::{AgentId, Channel, ConversationId, Epoch, QueueId, TenantId};
 use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings};
 use routing::state::State;
 use runtime::config::{AdminKey, AuthSettings};
+use runtime::encryption::Keyring;
 use runtime::error::EngineError;
 use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
@@ -153,6 +155,7 @@ pub struct InMemoryBackend {
     /// index.
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
+    keyring: Keyring,
 }
 
 impl InMemoryBackend {
@@ -355,6 +358,10 @@ impl CommandExecutor for InMemoryBackend {
         }
     }
 
+    fn secrets(&self) -> Option<Unsealer> {
+        Some(self.unsealer())
+    }
+
     fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         Some(&self.access_log_dedup)
     }
@@ -403,9 +410,8 @@ impl Backend for InMemoryBackend {
         Ok(())
     }
 
-    async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
-        self.directory.lock().keys.insert(key.kid.clone(), (tenant, key));
-        Ok(())
+    fn keyring(&self) -> &Keyring {
+        &self.keyring
     }
 
     async fn remove_key(&self, _: TenantId, kid: String) -> Result<(), EngineError> {
@@ -470,8 +476,7 @@ struct Keys {
 
 impl Authenticator for Keys {
     fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError> {
-        self.verifier
-            .verify(bearer, |kid| self.node.directory.lock().keys.get(kid).cloned())
+        self.verifier.verify_stored(bearer, &self.node.unsealer())
     }
 
     fn api_key(&self, key: &str) -> Result<String, AuthError> {
@@ -555,7 +560,12 @@ impl TestNode {
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
             access_log_dedup: AccessLogDedup::default(),
+            keyring: Keyring::default(),
         });
+        node.keyring.replace(&[AdminKey {
+            name: "test".to_owned(),
+            key: "an-encryption-key-of-the-tests-only".to_owned(),
+        }]);
         let auth = AuthSettings {
             admin_keys: Vec::new(),
             audience: "kaiwa".to_owned(),

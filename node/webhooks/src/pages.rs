@@ -10,7 +10,9 @@ use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use engine::actors::leader_context::LeaderContext;
 use engine::feed::Feed;
+use engine::metadata::SharedMetadata;
 use engine::query::{self, FileState, Query, Replica};
+use engine::secrets::Unsealer;
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
 use policy::resources::{Resource, id_of};
@@ -19,6 +21,7 @@ use routing::ids::{FileId, Millis, TenantId};
 use routing::keys::Keys;
 use routing::resources::ResourceId;
 use routing::state::State;
+use runtime::encryption::Keyring;
 
 use crate::OutboundEvent;
 
@@ -69,6 +72,8 @@ pub struct FeedCache {
     state: SharedState,
     rows: Arc<dyn RowStore>,
     shard: ShardId,
+    metadata: SharedMetadata,
+    keyring: Keyring,
     feed: Feed,
     recent: Mutex<RecentPages>,
     /// The input for the delivery lag metric. Maps each destination to the timestamp of its oldest undelivered event
@@ -83,6 +88,8 @@ impl FeedCache {
             state: leader.state.clone(),
             rows: leader.shards.rows(),
             shard: leader.shard,
+            metadata: leader.directory.clone(),
+            keyring: leader.keyring.clone(),
             feed: Feed::of(tenant, leader.shards.status().cluster),
             recent: Mutex::default(),
             undelivered: Mutex::default(),
@@ -115,7 +122,12 @@ impl FeedCache {
         if said.is_none() && exists(&self.state.read()).is_some() {
             return Err(io::Error::other(format!("resource `{name}` is being updated")));
         }
-        Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
+        let unsealer = Unsealer {
+            metadata: self.metadata.read().clone(),
+            keyring: self.keyring.clone(),
+        };
+        let resource = said.map(|body| unsealer.resource(self.feed.tenant, &body));
+        resource.transpose().map_err(io::Error::other)
     }
 
     /// Records that the oldest undelivered event for `destination` has the timestamp `at_ms`. Returns the oldest such
@@ -250,6 +262,8 @@ mod tests {
             state: rig.node.state.clone(),
             rows: rig.node.row_store(),
             shard: ShardId(1),
+            metadata: SharedMetadata::default(),
+            keyring: Keyring::default(),
             feed: Feed::of(OWN_TENANT, None::<String>),
             recent: Mutex::default(),
             undelivered: Mutex::default(),

@@ -11,12 +11,14 @@ use routing::command::Command;
 use routing::event::Receipt;
 use routing::ids::TenantId;
 use routing::rejection::Rejection;
+use runtime::encryption::Keyring;
 use runtime::workers::Workers;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::actors::fan_out::FanOut;
 use crate::metadata::SharedMetadata;
+use crate::secrets::Unsealer;
 use crate::store::applied_events::EventFeed;
 use crate::store::log_codec;
 use crate::store::state_machine::SharedState;
@@ -43,6 +45,8 @@ pub struct LeaderContext {
     pub(crate) tenant_added: Notify,
     /// The cluster metadata.
     pub directory: SharedMetadata,
+    /// The operator's encryption keys on this node.
+    pub keyring: Keyring,
 }
 
 impl LeaderContext {
@@ -89,6 +93,14 @@ impl LeaderContext {
                 }
             }
         });
+    }
+
+    /// Returns a decryptor of tenants' secrets.
+    pub fn unsealer(&self) -> Unsealer {
+        Unsealer {
+            metadata: self.directory.read().clone(),
+            keyring: self.keyring.clone(),
+        }
     }
 
     /// Returns the tenant's name for metric labels, or its ID if the tenant is not in the cluster metadata.

@@ -18,6 +18,7 @@ use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
+use runtime::encryption::Keyring;
 use runtime::limits::LISTENER_TIMEOUT;
 use runtime::workers::Workers;
 use tokio::sync::{Notify, watch};
@@ -63,6 +64,8 @@ pub struct ShardSupervisor {
     pub feed: EventFeed,
     /// The cluster metadata, which provides tenant names.
     pub directory: SharedMetadata,
+    /// The operator's encryption keys on this node.
+    pub keyring: Keyring,
     /// A receiver that is signaled when the cluster metadata may have changed.
     pub metadata_changes: watch::Receiver<()>,
     /// The actor gauges, which all shards of this node share.
@@ -110,6 +113,7 @@ impl ShardSupervisor {
             workers: self.workers.child(),
             tenant_added: Notify::new(),
             directory: self.directory.clone(),
+            keyring: self.keyring.clone(),
         });
         let (tenants, signed_in, measures) = {
             let shared = self.state.read();

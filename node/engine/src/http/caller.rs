@@ -78,6 +78,7 @@ impl From<AuthError> for Problem {
         metrics::auth_failure(error.reason());
         let code = match &error {
             AuthError::Missing => "unauthenticated",
+            AuthError::EncryptionKeyUnavailable => return EngineError::EncryptionKeyUnavailable.into(),
             AuthError::Expired => "token_expired",
             AuthError::UnknownAdminKey => "api_key_invalid",
             AuthError::UnknownAgent | AuthError::Disabled => return Self::forbidden(error.to_string()),

@@ -11,6 +11,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -27,6 +28,8 @@ use runtime::config::{AdminKey, AuthSettings};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+
+use crate::secrets::Unsealer;
 
 /// The maximum length of a token, in bytes.
 pub const TOKEN_MAX_BYTES: usize = 4 << 10;
@@ -109,6 +112,9 @@ pub enum AuthError {
     /// The stored key's material is not valid for its algorithm.
     #[error("the signing key registered for the token's `kid` cannot be used to verify signatures")]
     UnusableKey,
+    /// This node cannot decrypt the key with the token's `kid`.
+    #[error("this node cannot decrypt the token's signing key")]
+    EncryptionKeyUnavailable,
     /// The token's signature does not match its content and key.
     #[error("the token's signature is invalid")]
     BadSignature,
@@ -157,6 +163,7 @@ impl AuthError {
             Self::KeyIdMissing => "key_id_missing",
             Self::UnknownKey => "unknown_key",
             Self::UnusableKey => "unusable_key",
+            Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
             Self::BadSignature => "bad_signature",
             Self::OtherTenant => "other_tenant",
             Self::Expired => "expired",
@@ -201,7 +208,7 @@ impl Verifier {
     }
 
     /// Verifies a token and returns its claims. `lookup` returns the key for a `kid` and the tenant that owns it, like
-    /// [`crate::engine::Engine::tenant_key`].
+    /// [`crate::secrets::Unsealer::token_key`].
     ///
     /// # Errors
     /// Returns an [`AuthError`] if the token is malformed, its key is unknown, or its signature, validity period or
@@ -235,6 +242,25 @@ impl Verifier {
         let decoded = jsonwebtoken::decode::<Claims>(token, &verifying, &self.validation(key.algorithm));
         let claims = decoded.map_err(|error| refusal(error.kind()))?.claims;
         self.verified(owner, SignedBy::key(&key), &claims)
+    }
+
+    /// Verifies a token against the keys in the cluster metadata.
+    ///
+    /// # Errors
+    /// Fails like [`Self::verify`], or with [`AuthError::EncryptionKeyUnavailable`] if the key cannot be decrypted.
+    pub fn verify_stored(&self, token: &str, keys: &Unsealer) -> Result<VerifiedToken, AuthError> {
+        let unavailable = Cell::new(false);
+        let lookup = |kid: &str| {
+            keys.token_key(kid)
+                .inspect_err(|_| unavailable.set(true))
+                .ok()
+                .flatten()
+        };
+        let verified = self.verify(token, lookup);
+        if unavailable.get() {
+            return Err(AuthError::EncryptionKeyUnavailable);
+        }
+        verified
     }
 
     fn validation(&self, algorithm: KeyAlgorithm) -> Validation {

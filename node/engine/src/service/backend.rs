@@ -10,11 +10,12 @@ use cluster::error::{InitError, MembershipError};
 use cluster::state_machine::ShardId;
 use cluster::status::{ClusterId, ClusterStatus};
 use cluster::transport::{NodeId, PeerAddress};
-use protocol::token::TenantKey;
+use protocol::token::{KeyAlgorithm, TenantKey};
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::settings::AgentSettings;
+use runtime::encryption::{DataKey, Keyring};
 use runtime::error::EngineError;
 use tokio::sync::mpsc;
 
@@ -25,6 +26,7 @@ use crate::executor::CommandExecutor;
 use crate::metadata::{ClusterMetadata, MetadataCommand};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
+use crate::secrets::Unsealer;
 
 /// The engine and cluster operations that routes use. [`Engine`] implements it, and tests substitute an in-memory
 /// version.
@@ -58,7 +60,41 @@ pub trait Backend: CommandExecutor {
     /// # Errors
     /// Returns an error if the tenant is unknown, another tenant has a key with the same ID, or the cluster is
     /// unavailable.
-    async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError>;
+    async fn put_key(&self, tenant: TenantId, mut key: TenantKey) -> Result<(), EngineError> {
+        if key.algorithm == KeyAlgorithm::Hs256 {
+            key.material = self.ensure_data_key(tenant).await?.seal(&key.material);
+        }
+        self.update_metadata(MetadataCommand::PutKey { tenant, key }).await
+    }
+    /// Returns the operator's encryption keys on this node.
+    fn keyring(&self) -> &Keyring;
+    /// Returns a decryptor of tenants' secrets.
+    fn unsealer(&self) -> Unsealer {
+        Unsealer {
+            metadata: self.metadata(),
+            keyring: self.keyring().clone(),
+        }
+    }
+    /// Returns a tenant's data key, creating it on first use.
+    ///
+    /// # Errors
+    /// Returns an error if this node lacks the operator's key, the tenant is unknown, or the cluster is unavailable.
+    async fn ensure_data_key(&self, tenant: TenantId) -> Result<Arc<DataKey>, EngineError> {
+        let metadata = self.metadata();
+        if !metadata.data_keys.contains_key(&tenant) {
+            let key = self.keyring().generate(tenant);
+            // A node that was started without the cluster's key must not store an unprotected data key.
+            if key.wrapped_by.is_none() && metadata.data_keys.values().any(|other| other.wrapped_by.is_some()) {
+                tracing::error!(%tenant, "cannot create a data key, because `encryption.keys` is empty on this node");
+                runtime::metrics::unseal_failure("key_unavailable");
+                return Err(EngineError::EncryptionKeyUnavailable);
+            }
+            let replaces = None;
+            self.update_metadata(MetadataCommand::PutDataKey { tenant, key, replaces })
+                .await?;
+        }
+        self.unsealer().data_key(tenant)
+    }
     /// Removes the tenant's token key with the ID `kid`.
     ///
     /// # Errors
@@ -154,6 +190,10 @@ impl CommandExecutor for Engine {
         self.local_agent_settings(tenant, agent)
     }
 
+    fn secrets(&self) -> Option<Unsealer> {
+        Some(self.unsealer())
+    }
+
     fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         Some(Engine::access_log_dedup(self))
     }
@@ -179,11 +219,13 @@ impl Backend for Engine {
     }
 
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
-        Engine::put_tenant(self, tenant, key, name).await
+        Engine::put_tenant(self, tenant, key, name).await?;
+        // Created now, so that it has reached every node by the time that the first secret is read.
+        self.ensure_data_key(tenant).await.map(drop)
     }
 
-    async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
-        Engine::put_key(self, tenant, key).await
+    fn keyring(&self) -> &Keyring {
+        Engine::keyring(self)
     }
 
     async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
@@ -285,7 +327,7 @@ pub struct NodeAuthenticator {
 
 impl Authenticator for NodeAuthenticator {
     fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError> {
-        self.verifier.verify(bearer, |kid| self.engine.tenant_key(kid))
+        self.verifier.verify_stored(bearer, &self.engine.unsealer())
     }
 
     fn api_key(&self, key: &str) -> Result<String, AuthError> {

@@ -104,7 +104,7 @@ impl GatewayBackend for NodeBackend {
         }: &Caller,
     ) -> bool {
         let directory = self.engine.metadata();
-        let key = directory.keys.get(&signed_by.kid);
+        let key = self.state.token_key(identity.tenant, &signed_by.kid).ok().flatten();
         let agent_is = match &identity.who {
             IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
                 let now = self.engine.local_agent_settings(identity.tenant, *agent);
@@ -113,7 +113,7 @@ impl GatewayBackend for NodeBackend {
             }
             IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
         };
-        agent_is && key.is_some_and(|(tenant, key)| *tenant == identity.tenant && signed_by.is(key))
+        agent_is && key.is_some_and(|key| signed_by.is(&key))
     }
 
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {

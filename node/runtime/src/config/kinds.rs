@@ -41,8 +41,8 @@ pub enum Kind {
     Networks(fn(&mut Draft<'_>, Vec<IpNet>)),
     /// A list of IP addresses, CIDR networks or host names. In an environment variable, they are separated by commas.
     Destinations(fn(&mut Draft<'_>, Allowlist)),
-    /// A list of named keys for the admin API.
-    AdminKeys(fn(&mut Draft<'_>, Vec<AdminKey>)),
+    /// A list of named secret keys, each with at least the given number of bytes.
+    Keys(usize, fn(&mut Draft<'_>, Vec<AdminKey>)),
 }
 
 /// The reason why a setting's value was rejected.
@@ -78,9 +78,7 @@ impl Kind {
             Self::Networks(_) => {
                 "a list of IP addresses or networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned()
             }
-            Self::AdminKeys(_) => {
-                "a list of keys, such as [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned()
-            }
+            Self::Keys(..) => "a list of keys, such as [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned(),
         }
     }
 
@@ -91,7 +89,7 @@ impl Kind {
         match self {
             Self::Integer(..) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Integer),
             Self::Flag(_) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Flag),
-            Self::AdminKeys(_) => toml_input::parse_value(text).unwrap_or_else(as_text),
+            Self::Keys(..) => toml_input::parse_value(text).unwrap_or_else(as_text),
             Self::Texts(_) | Self::Peers(_) | Self::Destinations(_) | Self::Networks(_) => {
                 let texts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
                 RawValue::List(
@@ -134,12 +132,12 @@ impl Kind {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());
                 set(draft, networks.ok_or_else(|| self.invalid_value(value))?);
             }
-            (Self::AdminKeys(set), RawValue::List(_)) => {
-                let keys = admin_keys(value, draft.environment)?;
+            (Self::Keys(min_bytes, set), RawValue::List(_)) => {
+                let keys = named_keys(value, *min_bytes, draft.environment)?;
                 set(draft, keys);
             }
             (Self::Secret(set), RawValue::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
-            (Self::AdminKeys(_) | Self::Secret(_), _) => {
+            (Self::Keys(..) | Self::Secret(_), _) => {
                 return Err(InvalidValue {
                     wrong: format!("{} is not valid", value.kind()),
                     right: self.right(value),
@@ -182,7 +180,7 @@ impl Kind {
             | Self::Peers(_)
             | Self::Destinations(_)
             | Self::Networks(_)
-            | Self::AdminKeys(_) => {
+            | Self::Keys(..) => {
                 return Err(refuse());
             }
         }
@@ -250,9 +248,13 @@ fn texts(value: &RawValue) -> Option<Vec<String>> {
 /// The minimum length of an admin API key, in bytes.
 pub const ADMIN_KEY_MIN_BYTES: usize = 16;
 
-fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<AdminKey>, InvalidValue> {
+fn named_keys(
+    value: &RawValue,
+    min_bytes: usize,
+    environment: &[(String, String)],
+) -> Result<Vec<AdminKey>, InvalidValue> {
     let holder: Table = [(
-        "admin_keys".to_owned(),
+        "keys".to_owned(),
         (
             0,
             toml_input::Item {
@@ -266,8 +268,8 @@ fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<
     let mut errors = InputErrors::default();
     let mut outer = Reader::new("", 0, &holder);
     let mut keys: Vec<AdminKey> = Vec::new();
-    for mut reader in outer.tables("admin_keys", &mut errors) {
-        if let Some(key) = admin_key(&mut reader, environment, &mut errors) {
+    for mut reader in outer.tables("keys", &mut errors) {
+        if let Some(key) = named_key(&mut reader, min_bytes, environment, &mut errors) {
             if keys.iter().any(|other| other.name == key.name) {
                 reader.wrong(
                     "name",
@@ -295,8 +297,9 @@ fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<
     })
 }
 
-fn admin_key(
+fn named_key(
     reader: &mut Reader<'_>,
+    min_bytes: usize,
     environment: &[(String, String)],
     mistakes: &mut InputErrors,
 ) -> Option<AdminKey> {
@@ -315,9 +318,22 @@ fn admin_key(
         }
     };
     let (key, variable) = (secret("key", mistakes), secret("key_env", mistakes));
-    let (key, field, subject) = match (key, variable) {
-        (Some(key), None) => (key, "key", "the key".to_owned()),
-        (None, Some(variable)) => match environment.iter().find(|(name, _)| *name == variable) {
+    let file = secret("key_file", mistakes);
+    let (key, field, subject) = match (key, variable, file) {
+        (Some(key), None, None) => (key, "key", "the key".to_owned()),
+        (None, None, Some(file)) => match std::fs::read_to_string(&file) {
+            Ok(text) => (
+                text.trim().to_owned(),
+                "key_file",
+                format!("the key in the file {file}"),
+            ),
+            Err(error) => {
+                let wrong = format!("cannot read {file}: {error}");
+                reader.wrong("key_file", mistakes, wrong, "the file must hold the key as text");
+                return None;
+            }
+        },
+        (None, Some(variable), None) => match environment.iter().find(|(name, _)| *name == variable) {
             Some((_, value)) => (
                 value.clone(),
                 "key_env",
@@ -337,14 +353,14 @@ fn admin_key(
             reader.wrong(
                 "key",
                 mistakes,
-                "exactly one of `key` and `key_env` is required",
-                "`key` holds the secret, and `key_env` names an environment variable that holds it",
+                "exactly one of `key`, `key_env` and `key_file` is required",
+                "`key` holds the secret, and the others name an environment variable or a file that holds it",
             );
             return None;
         }
     };
-    if key.len() < ADMIN_KEY_MIN_BYTES {
-        let right = format!("use at least {ADMIN_KEY_MIN_BYTES} random bytes");
+    if key.len() < min_bytes {
+        let right = format!("use at least {min_bytes} random bytes");
         reader.wrong(
             field,
             mistakes,

@@ -35,7 +35,7 @@ pub fn document() -> String {
          Each node reads one TOML file. `kaiwa config default` prints a complete, commented example, and\n\
          `kaiwa config check FILE` validates a file and reports all errors at once.\n\n\
          You can override any setting with an environment variable named `KAIWA_<SECTION>__<KEY>`, for example\n\
-         `KAIWA_NODE__ID=2`. In a variable, separate list items with commas. The exception is `admin_keys`, which uses\n\
+         `KAIWA_NODE__ID=2`. In a variable, separate list items with commas. The exceptions are lists of keys, which use\n\
          the same TOML syntax as in the file.\n\n\
          This page is generated from `node/runtime/src/config/settings.rs`.\n",
     );

@@ -8,7 +8,7 @@ use cluster::config::RaftTimeouts;
 use cluster::transport::NodeId;
 use policy::toml_input;
 
-use super::kinds::Kind;
+use super::kinds::{ADMIN_KEY_MIN_BYTES, Kind};
 use super::{
     AuthSettings, ClusterSettings, FileSettings, LimitSettings, LogFormat, LogSettings, NodeConfig, NodeSettings,
     TracingSettings,
@@ -34,6 +34,9 @@ pub struct Setting {
 /// The full name of the setting that holds the secret keys for the admin API.
 pub const ADMIN_KEYS: &str = "auth.admin_keys";
 
+/// The full name of the setting that holds the operator's encryption keys.
+pub const ENCRYPTION_KEYS: &str = "encryption.keys";
+
 /// The sections of the configuration file as `(name, description)` pairs, in file order.
 pub const SECTIONS: &[(&str, &str)] = &[
     ("cluster", "Replication settings, which must be the same on all nodes."),
@@ -49,6 +52,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     (
         "limits",
         "Limits on client connections and requests. Excess load is rejected and counted in metrics.",
+    ),
+    (
+        "encryption",
+        "Encryption of tenants' secrets at rest. All nodes need the same keys.",
     ),
     (
         "files",
@@ -309,12 +316,11 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "auth",
         key: "admin_keys",
-        kind: Kind::AdminKeys(|d, v| d.config.auth.admin_keys = v),
+        kind: Kind::Keys(ADMIN_KEY_MIN_BYTES, |d, v| d.config.auth.admin_keys = v),
         default: "[]",
         needed: false,
-        doc: "Keys for the admin API. Each has a `name` and either `key`, which holds a secret of at least 16 bytes, \
-              or `key_env`, which names an environment variable that holds it. Without a key, the admin API rejects \
-              every request.",
+        doc: "Keys for the admin API. Each has a `name` and a secret of at least 16 bytes in `key`, in the environment \
+              variable `key_env` or in the file `key_file`. Without a key, the admin API rejects every request.",
     },
     Setting {
         section: "auth",
@@ -449,6 +455,17 @@ pub const SETTINGS: &[Setting] = &[
         needed: false,
         doc: "Maximum bytes of HTTP responses buffered for all clients together. Beyond it, the oldest responses are \
               dropped and their connections closed.",
+    },
+    Setting {
+        section: "encryption",
+        key: "keys",
+        kind: Kind::Keys(32, |d, v| d.config.encryption_keys = v),
+        default: "[]",
+        needed: false,
+        doc: "Keys that protect tenants' secrets. Each has a `name` and a random secret of at least 32 bytes in `key`, \
+              in the environment variable `key_env` or in the file `key_file`. The first key encrypts, and all keys \
+              decrypt. Without a key, anyone who can read the data directory or a backup can read the secrets. \
+              Reloaded on SIGHUP.",
     },
     Setting {
         section: "files",
@@ -606,6 +623,7 @@ pub fn blank() -> NodeConfig {
             max_buffered_socket_bytes: 0,
             max_buffered_response_bytes: 0,
         },
+        encryption_keys: Vec::new(),
         files: FileSettings {
             bucket: None,
             endpoint_url: None,

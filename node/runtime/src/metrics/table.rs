@@ -324,6 +324,14 @@ pub const METRICS: &[Metric] = &[
         "Always 1. The labels hold the release and source of the time zone database.",
     ),
     gauge("kaiwa_ready", "1 if the node is ready, as reported by /readyz."),
+    gauge(
+        "kaiwa_data_keys",
+        "Tenants' data keys, by state: current (wrapped with this node's first encryption key), previous (with another of its keys), unwrapped (stored without encryption), unavailable (this node lacks the key).",
+    ),
+    counter(
+        "kaiwa_unseal_failures_total",
+        "Failures to decrypt a tenant's secret, by reason: key_unavailable, corrupt.",
+    ),
     gauge("kaiwa_draining", "1 while the node is draining."),
     counter(
         "kaiwa_config_reloads_total",
@@ -512,6 +520,8 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
         &[("listener", "api"), ("reason", "evicted")],
     ),
     ("kaiwa_frames_rejected_total", &[("reason", "too_large")]),
+    ("kaiwa_unseal_failures_total", &[("reason", "key_unavailable")]),
+    ("kaiwa_unseal_failures_total", &[("reason", "corrupt")]),
     ("kaiwa_config_reloads_total", &[("result", "ok")]),
     ("kaiwa_config_reloads_total", &[("result", "rejected")]),
     ("kaiwa_storage_corruptions_total", &[("file", "log")]),

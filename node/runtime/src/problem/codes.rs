@@ -53,6 +53,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("disk_full", &[507], Yes, "The disks of all nodes that could lead the shard are nearly full, so writes are rejected."),
     ("draining", &[503], Yes, "The node is draining, so the client must connect to another node."),
     ("duplicate_field", &[422], No, "A field appears twice in the request body."),
+    ("encryption_key_unavailable", &[503], Later, "The node lacks the operator's encryption key that protects the tenant's secrets."),
     ("epoch_missing", &[422], No, "The command requires the `epoch` of the agent's assignment."),
     ("feature_not_enabled", &[409], Later, "The command requires a log version that the cluster has not enabled yet."),
     ("file_infected", &[422], No, "The virus scanner rejected the file."),

@@ -352,18 +352,18 @@ pub async fn list(
         (IdentityKind::Customer(_), Some(_)) => {
             return Err(Problem::forbidden("customers can list only their own conversations"));
         }
+        (_, filter) if identity.has_authority(Action::Read) => filter.unwrap_or(ConversationFilter::All),
         (IdentityKind::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
         (IdentityKind::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
             if settings.queues.contains_key(&queue) =>
         {
             ConversationFilter::Queue(queue)
         }
-        (IdentityKind::Agent { .. }, Some(_)) => {
+        _ => {
             return Err(Problem::forbidden(
                 "agents can list only their own conversations and those in their queues",
             ));
         }
-        (_, filter) => filter.unwrap_or(ConversationFilter::All),
     };
     page(&state, &identity, filter, &params).await
 }

@@ -6,7 +6,7 @@ use engine::http::caller::Caller;
 use engine::http::input::PathParams;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
-use protocol::access::{Action, Identity};
+use protocol::access::{Action, Identity, Permission};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
@@ -54,7 +54,7 @@ pub async fn erase_customer(
     Caller(identity): Caller,
     PathParams(customer): PathParams<String>,
 ) -> Reply<ErasureResponse> {
-    supervisor(&identity)?;
+    identity.require(Permission::DataErase)?;
     erase_customer_data(&state, &identity, customer).await
 }
 
@@ -94,20 +94,13 @@ pub async fn erase_conversation(
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ErasureResponse> {
-    supervisor(&identity)?;
+    identity.require(Permission::DataErase)?;
     closed(&state.authorize(&identity, Action::Read, conversation).await?)?;
     erase(&state, &identity, vec![conversation], Vec::new()).await?;
     Ok(axum::Json(ErasureResponse {
         conversations: 1,
         customers: Vec::new(),
     }))
-}
-
-fn supervisor(identity: &Identity) -> Result<(), Problem> {
-    match identity.oversees() {
-        true => Ok(()),
-        false => Err(Problem::forbidden("only supervisors can erase data")),
-    }
 }
 
 fn closed(view: &ConversationView) -> Result<(), Problem> {

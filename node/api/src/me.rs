@@ -7,7 +7,7 @@ use engine::query::{self, ConversationFilter, is_full};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
-use protocol::access::IdentityKind;
+use protocol::access::{IdentityKind, Permission};
 use protocol::frames::{ClientFrame, RequestedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -39,8 +39,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
         IdentityKind::Customer(_) => RoleName::Customer,
-        IdentityKind::Supervisor { .. } => RoleName::Supervisor,
-        IdentityKind::Agent { .. } | IdentityKind::Admin(_) => RoleName::Agent,
+        _ if identity.has(Permission::ConversationsManage) => RoleName::Supervisor,
+        _ => RoleName::Agent,
     };
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {

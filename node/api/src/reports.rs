@@ -14,11 +14,11 @@ use std::num::NonZeroU16;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use engine::http::caller::{Caller, Supervisor, require_supervisor};
+use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams, moment};
 use engine::reports::{Grouping, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use protocol::limits::JSON_WHOLE_MAX;
 use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
 use routing::report::{QUARTER_HOUR_MS, quarter_hour_of};
@@ -141,12 +141,12 @@ impl ReportParams {
     }
 }
 
-/// Checks that the caller may read the requested report. Supervisors can read any report, and agents only their own
+/// Checks that the caller may read the requested report. Without `reports:read`, people can read only their own
 /// metrics.
 fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if params.agent == Some(own) => Ok(()),
-        _ => require_supervisor(identity),
+        _ => Ok(identity.require(Permission::ReportsRead)?),
     }
 }
 
@@ -266,7 +266,7 @@ pub async fn report(
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
-pub async fn live(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<LiveBody> {
+pub async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveBody> {
     live_report(&state, identity.tenant).await
 }
 
@@ -280,10 +280,7 @@ pub async fn live(State(state): State<AppState>, Supervisor(identity): Superviso
     get, path = "/v1/reports/wallboard", tag = "reports",
     responses((status = 200, body = Wallboard))
 )]
-pub async fn own_wallboard(
-    State(state): State<AppState>,
-    Supervisor(identity): Supervisor,
-) -> Result<Response, Problem> {
+pub async fn own_wallboard(State(state): State<AppState>, Caller(identity): Caller) -> Result<Response, Problem> {
     wallboard::wallboard_response(&state, identity.tenant).await
 }
 
@@ -301,7 +298,7 @@ pub async fn own_wallboard(
 )]
 pub async fn own_intraday(
     State(state): State<AppState>,
-    Supervisor(identity): Supervisor,
+    Caller(identity): Caller,
     QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
     intraday::build_report(&state, identity.tenant, params).await
@@ -320,7 +317,7 @@ pub async fn own_intraday(
 )]
 pub async fn own_feedback(
     State(state): State<AppState>,
-    Supervisor(identity): Supervisor,
+    Caller(identity): Caller,
     QueryParams(params): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
     feedback::build_report(&state, identity.tenant, params).await
@@ -341,7 +338,7 @@ pub async fn own_feedback(
 )]
 pub async fn own_replay(
     State(state): State<AppState>,
-    Supervisor(identity): Supervisor,
+    Caller(identity): Caller,
     JsonBody(request): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
     replay::run_replay(&state, identity.tenant, request).await
@@ -354,7 +351,7 @@ pub async fn own_replay(
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)))]
-pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyView> {
+pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyView> {
     current_policy(&state, identity.tenant).await
 }
 
@@ -363,7 +360,7 @@ pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Sup
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)))]
-pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyVersionList> {
+pub async fn own_versions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyVersionList> {
     last_versions(&state, identity.tenant).await
 }
 

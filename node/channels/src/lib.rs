@@ -43,7 +43,6 @@ pub mod widget;
 pub use self::feature::{ChannelsFeature, Lmtp};
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use engine::AppState;
 use engine::executor::list_resources;
@@ -101,11 +100,7 @@ pub async fn receive(
     let is_known = known.is_some();
     // Derive a new customer's ID from the address, so that concurrent first messages get the same customer.
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
-    let identity = Identity {
-        tenant,
-        who: IdentityKind::Customer(customer.clone()),
-        signed: Arc::default(),
-    };
+    let identity = Identity::for_customer(tenant, customer.clone());
     let mut attributes = message.attributes;
     let name = message.name.as_deref().unwrap_or(&address);
     attributes.insert(
@@ -222,11 +217,7 @@ pub(crate) async fn record_delivery_status(
     sent: SentMessage,
     delivery: DeliveryStatus,
 ) -> Result<(), Problem> {
-    let identity = Identity {
-        tenant,
-        who: IdentityKind::Admin(by.to_owned()),
-        signed: Arc::default(),
-    };
+    let identity = Identity::operator(tenant, by);
     let command = Command::UpdateDelivery {
         sent,
         status: delivery.fit(),

@@ -18,7 +18,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::{AppState, Reply};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ChannelAccount, Widget};
-use protocol::access::{Action, Identity, IdentityKind};
+use protocol::access::{Action, Identity};
 use protocol::attribute::Attributes;
 use protocol::frames::web_chat;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
@@ -113,11 +113,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
         return Err(unknown(name));
     }
     let widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
-    let somebody = Identity {
-        tenant,
-        who: IdentityKind::Customer(CustomerId("visitor".to_owned())),
-        signed: Arc::default(),
-    };
+    let somebody = Identity::for_customer(tenant, CustomerId("visitor".to_owned()));
     let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
     let notifications = match &widget.push_channel {
         Some(account) => notifications(state, tenant, account).await?,
@@ -241,9 +237,8 @@ fn check_rate_limit(
     let Some(Extension(ClientAddress(address))) = comes_from else {
         return Ok(());
     };
-    let who = IdentityKind::Customer(CustomerId(format!("visitors of {address}")));
-    let signed = Arc::default();
-    let allowance = state.rates.of(&Identity { tenant, who, signed });
+    let visitors = Identity::for_customer(tenant, CustomerId(format!("visitors of {address}")));
+    let allowance = state.rates.of(&visitors);
     allowance.take(tokio::time::Instant::now()).map_err(|retry_after_ms| {
         metrics::rate_limited("requests");
         let detail = "too many visitor token requests from this IP address: try again later";

@@ -14,7 +14,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, Resource};
-use protocol::access::{Action, Identity, IdentityKind};
+use protocol::access::{Action, Identity};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, SUBJECT};
@@ -167,11 +167,7 @@ pub async fn mail(
         let detail = "the conversation has no queue yet, so a reply to the email could not be routed";
         Problem::new(StatusCode::CONFLICT, "wrong_state", detail)
     })?;
-    let customer = Identity {
-        tenant,
-        who: IdentityKind::Customer(view.customer.clone()),
-        signed: Default::default(),
-    };
+    let customer = Identity::for_customer(tenant, view.customer.clone());
     let export = ConversationExport {
         conversation: state.render_conversation(&customer, &view),
         entries: all_entries(&state, &customer, conversation).await?,

@@ -14,7 +14,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, feedback};
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
-use protocol::access::{Action, Identity, IdentityKind};
+use protocol::access::{Action, Identity};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
 use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
@@ -145,11 +145,7 @@ pub async fn answer(
     JsonBody(SurveyAnswers { answers }): JsonBody<SurveyAnswers>,
 ) -> Reply<ReceiptBody> {
     let (ticket, survey, view) = resolve_token(&state, &ticket).await?;
-    let customer = Identity {
-        tenant: ticket.tenant,
-        who: IdentityKind::Customer(view.customer.clone()),
-        signed: Default::default(),
-    };
+    let customer = Identity::for_customer(ticket.tenant, view.customer.clone());
     check_rate_limit(&state, &customer)?;
     record(&state, &customer, &view, to_feedback(ticket.survey, &survey, answers)?).await
 }

@@ -497,18 +497,24 @@ impl Engine {
         mark: Option<(NodeId, PermissionsVersion)>,
     ) -> Result<(), EngineError> {
         let shard = self.metadata().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
-        let (mut agents, mut after) = (Agents::new(), None);
+        let (mut agents, mut after) = (Agents::default(), None);
         loop {
             let limit = PAGE_MAX;
             let next = AnyQuery::from(query::Agents { after, limit });
             let page = query::Agents::unwrap_output(self.query_leader(tenant, shard, &next).await?)?;
             let is_last = !is_full(&page, limit);
             after = page.last().map(|record| record.agent);
-            agents.extend(page.into_iter().map(|record| (record.agent, record.settings)));
+            agents
+                .settings
+                .extend(page.into_iter().map(|record| (record.agent, record.settings)));
             if is_last {
                 break;
             }
         }
+        let versions = self
+            .query_leader(tenant, shard, &AnyQuery::from(query::AccessVersions))
+            .await?;
+        agents.versions.extend(query::AccessVersions::unwrap_output(versions)?);
         if self.inner.agent_cache.put(tenant, agents, mark) {
             self.inner.replicas.rights().grow();
         }
@@ -542,7 +548,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns a counter that increases whenever this node learns of a change to agents or token keys.
+    /// Returns a counter that increases whenever this node learns of a change to agents, roles, teams or keys.
     pub fn permissions_version(&self) -> u64 {
         self.inner.replicas.rights().now()
     }
@@ -557,6 +563,19 @@ impl Engine {
         let state = self.inner.replicas.state(shard)?;
         let view = state.read().tenant(tenant)?.agent(agent)?;
         Some(view.settings)
+    }
+
+    /// Returns [`query::access_fingerprint`] for `settings` from the local replica or the agent cache. The result may be
+    /// stale.
+    pub fn local_access_fingerprint(&self, tenant: TenantId, settings: &AgentSettings) -> u64 {
+        query::access_fingerprint(settings, |id| {
+            let shard = self.metadata().shard_of(tenant)?;
+            if !self.inner.shards.is_here(shard) {
+                return self.inner.agent_cache.version(tenant, id);
+            }
+            let state = self.inner.replicas.state(shard)?;
+            state.read().tenant(tenant)?.resource(id)
+        })
     }
 
     /// Returns a conversation from the local replica without a read barrier, so it may be stale. Returns `None` if this

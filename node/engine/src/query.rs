@@ -12,6 +12,7 @@
 //! To add a query, define its struct and its `execute` method in the file of its topic, and add a line to the list in
 //! this file.
 
+mod access;
 mod agents;
 mod contacts;
 mod conversations;
@@ -33,7 +34,7 @@ use routing::event::{ConversationView, Entry};
 use routing::files::Blob;
 use routing::ids::{AgentId, Millis, SkillName};
 use routing::keys::Seed;
-use routing::resources::ResourceVersion;
+use routing::resources::{ResourceId, ResourceVersion};
 use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,7 @@ use self::feedback::FeedbackPage;
 use crate::reports::wallboard::WallboardSnapshot;
 use crate::reports::{LiveReport, ReportLine};
 
+pub use crate::query::access::*;
 pub use crate::query::agents::*;
 pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
@@ -207,6 +209,8 @@ queries! {
         ConversationKey: Plain -> Option<Seed>,
         Search: Scan -> SearchResult,
         Agent: Settings -> Option<AgentRecord>,
+        Access: Settings -> Option<AgentAccess>,
+        AccessVersions: Plain -> Vec<(ResourceId, u64)>,
         AgentByName: Settings -> Option<AgentRecord>,
         Agents: Settings -> Vec<AgentRecord>,
         SearchAgents: Settings -> Vec<AgentRecord>,

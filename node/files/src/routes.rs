@@ -21,7 +21,7 @@ use engine::service::signed::{SignedToken, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
 use engine::{AppState, Reply};
 use futures::{StreamExt, stream};
-use protocol::access::{Action, Identity};
+use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
 use routing::command::Command;
 use routing::files::{Blob, FileHead, Upload, parts};
@@ -782,9 +782,7 @@ pub async fn remove(
         FileState::Uploading(_) => return Err(unknown()),
         FileState::Whole(_) => {
             let head = visible_file(&state, &identity, file).await?;
-            if !identity.oversees() {
-                return Err(Problem::forbidden("only supervisors can delete files"));
-            }
+            identity.require(Permission::DataErase)?;
             if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
                 return Err(no_store());
             }

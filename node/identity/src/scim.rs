@@ -14,7 +14,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use engine::AppState;
-use engine::http::caller::{Administrator, bearer};
+use engine::http::caller::bearer;
 use engine::query::{self, AgentRecord, Query};
 use engine::service::auth::AdminKeys;
 use engine::service::reads::routing_config;
@@ -131,7 +131,7 @@ async fn authenticate(
     );
     match (tenant, provisioning) {
         (Some(tenant), Ok(name)) => {
-            request.extensions_mut().insert(Administrator(name).within(tenant));
+            request.extensions_mut().insert(Identity::operator(tenant, name));
             next.run(request).await
         }
         _ => {

@@ -1,16 +1,18 @@
-//! Authorization rules for conversations, shared by the REST API and the WebSocket gateway.
+//! Authorization rules, shared by the REST API, the WebSocket gateway, search and exports.
 //!
-//! The rules are pure functions of an [`Identity`] and a [`ConversationView`]. There are two checks:
+//! The rules are pure functions of an [`Identity`] and a [`ConversationView`]. Every route and frame has a
+//! [`Requirement`], which [`Identity::check`] enforces. An [`Action`] on a conversation has two checks:
 //!
-//! 1. [`permit`] checks whether the caller's role allows the action at all. A failure is reported as `forbidden`.
+//! 1. [`permit`] checks whether the caller's permissions allow the action at all. A failure is reported as `forbidden`.
 //! 2. [`permit_on`] also checks the specific conversation.
 //!
-//! Customers can access only their own conversations. Agents can access those that they are involved in, and can read
-//! or self-assign those waiting in their queues. Supervisors can access all of the tenant's conversations. An
-//! inaccessible conversation is reported as `unknown_conversation`, so that callers cannot probe for IDs.
+//! Customers can access only their own conversations. People with `conversations:handle` can access those that they are
+//! involved in, and can read or self-assign those waiting in their queues. The other `conversations:` permissions apply
+//! to every conversation in the caller's [`QueueScope`]. An inaccessible conversation is reported as
+//! `unknown_conversation`, so that callers cannot probe for IDs.
 //!
 //! An agent's command carries an *epoch*, a number that identifies the agent's offer or assignment. Such a command is
-//! *fenced* ([`Identity::is_fenced`]): it skips the second check, and the state machine verifies the agent and epoch
+//! *fenced*: it skips the second check, and the state machine verifies the agent and epoch
 //! instead. This allows an agent to retry a close, transfer or decline after the first attempt has ended their access.
 //!
 //! The second check is also skipped when a participant answers an invitation, whispers, leaves or ends a snooze. The
@@ -29,47 +31,53 @@ use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
 
 mod permission;
+mod requirement;
 mod rights;
 mod visibility;
 
 pub use routing::ids::SessionId;
 
 pub use self::permission::{BUILT_IN_ROLES, Permission, Permissions, QueueScope, UnknownPermission, built_in_role};
+pub use self::requirement::Requirement;
 pub use self::rights::RightsVersion;
 pub use self::visibility::{MessageAuthor, Viewer, changes_assignee};
 
-/// An authenticated caller: a customer, agent, supervisor or administrator of one tenant.
+/// An authenticated caller in one tenant: a customer, a member of the workspace, an API key or the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The tenant from the caller's token or, for an administrator, from the request path.
+    /// The tenant of the caller's credential or, for the operator, the one in the request path.
     pub tenant: TenantId,
-    /// The caller's role and ID.
+    /// The caller's kind and ID.
     pub who: IdentityKind,
     /// Trusted attributes from the caller's signed token. See [`crate::attribute::origin`].
     pub signed: Arc<BTreeMap<String, Value>>,
+    /// What the caller may do. Customers have no permissions.
+    pub permissions: Permissions,
+    /// The queues that the caller's teams limit them to.
+    pub queues: QueueScope,
+    /// The session that the caller's credential belongs to, if any.
+    pub session: Option<SessionId>,
+    /// A hash of the versions of the custom role and teams that `permissions` and `queues` came from, or 0 if there are
+    /// none. An open connection compares it to detect a change.
+    pub fingerprint: u64,
 }
 
-/// The role and ID of an authenticated caller.
+/// The kind and ID of an authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IdentityKind {
     /// A customer, identified by the subject of their token.
     Customer(CustomerId),
-    /// An agent without supervisor permissions.
+    /// A member of the workspace, in any role.
     Agent {
-        /// The agent's ID.
+        /// The person's agent ID.
         agent: AgentId,
-        /// The agent's settings, including queues and permissions, at the time of authentication.
+        /// The person's agent settings at the time of authentication.
         settings: Arc<AgentSettings>,
     },
-    /// An agent who has the supervisor role in both their token and their settings.
-    Supervisor {
-        /// The supervisor's agent ID.
-        agent: AgentId,
-        /// The supervisor's agent settings at the time of authentication.
-        settings: Arc<AgentSettings>,
-    },
-    /// An administrator, identified by the name of their API key.
-    Admin(String),
+    /// One of the tenant's API keys, identified by its name.
+    ApiKey(String),
+    /// The cluster's operator, identified by the name of their admin key, or a component of the node itself.
+    Operator(String),
 }
 
 /// An operation on a conversation that requires authorization.
@@ -183,6 +191,41 @@ impl Action {
         Self::Rate,
         Self::SetPushSubscription,
     ];
+
+    /// Returns what a caller needs in order to perform the action on at least some conversations.
+    pub const fn requirement(self) -> Requirement {
+        use Action::*;
+        use Permission::{
+            ConversationsHandle as Handle, ConversationsManage as Manage, ConversationsRead,
+            ConversationsWrite as Write,
+        };
+        match self {
+            Read => Requirement::customer_or(&[Handle, ConversationsRead]),
+            Why => Requirement::any_of(&[Handle, ConversationsRead]),
+            PostMessage | SetAttributes => Requirement::customer_or(&[Handle, Write]),
+            PostNote | Tag => Requirement::any_of(&[Handle, Write]),
+            MarkRead | Typing => Requirement::customer_or(&[Handle]),
+            Close | Reopen | Resume | Schedule | CancelSchedule => Requirement::customer_or(&[Handle, Manage]),
+            BringIn => Requirement::any_of(&[Handle, Manage]),
+            Pause | Transfer | Pull | AcceptOffer | DeclineOffer | FinishWrapUp | ExtendWrapUp | Invite
+            | AnswerInvitation | Leave | RemoveParticipant | CompleteTransfer | Whisper => {
+                Requirement::any_of(&[Handle])
+            }
+            Override | AssignByHand | JoinAs => Requirement::any_of(&[Manage]),
+            RequestCallback => Requirement::customer_or(&[Manage]),
+            WantPerson | Rate | SetPushSubscription => Requirement::customer_or(&[]),
+        }
+    }
+
+    /// Returns the permission that allows the action on conversations that the caller is not involved in.
+    const fn authority(self) -> Permission {
+        use Action::*;
+        match self {
+            Read | Why => Permission::ConversationsRead,
+            PostMessage | PostNote | SetAttributes | Tag | MarkRead | Typing => Permission::ConversationsWrite,
+            _ => Permission::ConversationsManage,
+        }
+    }
 }
 
 /// The reason why an action on a conversation was not authorized.
@@ -200,13 +243,106 @@ pub enum Denied {
 }
 
 impl Identity {
-    /// Returns the user or API key to record as the source of the caller's commands. Supervisors are recorded as
-    /// agents.
+    /// Creates an identity with `permissions` in all queues, and no session or signed attributes.
+    pub fn new(tenant: TenantId, who: IdentityKind, permissions: Permissions) -> Self {
+        Self {
+            tenant,
+            who,
+            signed: Arc::default(),
+            permissions,
+            queues: QueueScope::All,
+            session: None,
+            fingerprint: 0,
+        }
+    }
+
+    /// Creates the identity of a customer who has no signed attributes.
+    pub fn for_customer(tenant: TenantId, customer: CustomerId) -> Self {
+        Self::new(tenant, IdentityKind::Customer(customer), Permissions::NONE)
+    }
+
+    /// Creates the identity of the operator, or of a component that acts on its own. It has all permissions.
+    pub fn operator(tenant: TenantId, name: impl Into<String>) -> Self {
+        Self::new(tenant, IdentityKind::Operator(name.into()), Permissions::ALL)
+    }
+
+    /// Returns whether the caller has `permission`.
+    pub fn has(&self, permission: Permission) -> bool {
+        self.permissions.contains(permission)
+    }
+
+    /// Checks that the caller has `permission`.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`], which names the permission, if they do not.
+    pub fn require(&self, permission: Permission) -> Result<(), Denied> {
+        match self.has(permission) {
+            true => Ok(()),
+            false => Err(Denied::Forbidden(permission.denial())),
+        }
+    }
+
+    /// Checks that the caller meets the requirement of a route or frame. Only people can handle conversations, so
+    /// `conversations:handle` does not count for an API key.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`] if they do not.
+    pub fn check(&self, requirement: Requirement) -> Result<(), Denied> {
+        let reason = match (requirement, &self.who) {
+            (Requirement::Public | Requirement::Authenticated, _)
+            | (Requirement::Staff, IdentityKind::Agent { .. })
+            | (Requirement::Operator, IdentityKind::Operator(_))
+            | (Requirement::AnyOf { customer: true, .. }, IdentityKind::Customer(_)) => return Ok(()),
+            (Requirement::Staff, _) => PEOPLE_ONLY,
+            (Requirement::Operator, _) => "only the cluster's operator can perform this action",
+            (Requirement::AnyOf { .. }, IdentityKind::Customer(_)) => "customers cannot perform this action",
+            (Requirement::AnyOf { permissions, .. }, who) => {
+                let usable = match who {
+                    IdentityKind::Agent { .. } => permissions,
+                    _ => permissions.without(Permission::ConversationsHandle),
+                };
+                if !usable.intersection(self.permissions).is_empty() {
+                    return Ok(());
+                }
+                match usable.iter().next() {
+                    Some(permission) => permission.denial(),
+                    None if permissions.is_empty() => "only customers can perform this action",
+                    None => PEOPLE_ONLY,
+                }
+            }
+        };
+        Err(Denied::Forbidden(reason))
+    }
+
+    /// Returns whether the caller has all of `permissions` in all of `queues`, and so gains nothing by acting as someone
+    /// who has them.
+    pub fn includes(&self, permissions: Permissions, queues: &QueueScope) -> bool {
+        permissions.is_subset(self.permissions) && queues.is_subset(&self.queues)
+    }
+
+    /// Returns whether the caller may read every conversation of the tenant.
+    pub fn sees_all_conversations(&self) -> bool {
+        self.has(Permission::ConversationsRead) && self.queues.is_all()
+    }
+
+    /// Returns whether the caller may perform `action` on conversations in their [`QueueScope`] without being involved
+    /// in them.
+    pub fn has_authority(&self, action: Action) -> bool {
+        self.has(action.authority())
+    }
+
+    /// Returns whether the caller may perform `action` on this conversation without being involved in it.
+    pub fn has_authority_over(&self, action: Action, view: &ConversationView) -> bool {
+        self.has_authority(action) && self.queues.covers(view.queue)
+    }
+
+    /// Returns the user or key to record as the source of the caller's commands.
     pub fn principal(&self) -> Principal {
         match &self.who {
             IdentityKind::Customer(customer) => Principal::Customer(customer.clone()),
-            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Principal::Agent(*agent),
-            IdentityKind::Admin(name) => Principal::Admin(name.clone()),
+            IdentityKind::Agent { agent, .. } => Principal::Agent(*agent),
+            IdentityKind::ApiKey(name) => Principal::Admin(format!("api_key:{name}")),
+            IdentityKind::Operator(name) => Principal::Admin(name.clone()),
         }
     }
 
@@ -220,21 +356,21 @@ impl Identity {
         }
     }
 
-    /// Returns the identity used for the caller's read receipts and typing indicators. Returns `None` for an
-    /// administrator, who has neither.
+    /// Returns the identity used for the caller's read receipts and typing indicators. Returns `None` for a
+    /// key, which has neither.
     pub fn reader(&self) -> Option<Reader> {
         match &self.who {
             IdentityKind::Customer(_) => Some(Reader::Customer),
-            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Some(Reader::Agent(*agent)),
-            IdentityKind::Admin(_) => None,
+            IdentityKind::Agent { agent, .. } => Some(Reader::Agent(*agent)),
+            IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => None,
         }
     }
 
-    /// Returns the caller's agent ID if they are an agent or a supervisor.
+    /// Returns the caller's agent ID if they are a member of the workspace.
     pub fn agent(&self) -> Option<AgentId> {
         match &self.who {
-            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Some(*agent),
-            IdentityKind::Customer(_) | IdentityKind::Admin(_) => None,
+            IdentityKind::Agent { agent, .. } => Some(*agent),
+            IdentityKind::Customer(_) | IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => None,
         }
     }
 
@@ -246,41 +382,21 @@ impl Identity {
         }
     }
 
-    /// Returns whether the caller is a supervisor or an administrator, and can therefore see the whole tenant.
-    pub fn oversees(&self) -> bool {
-        matches!(self.who, IdentityKind::Supervisor { .. } | IdentityKind::Admin(_))
-    }
-
-    /// Returns whether the caller's command can skip the per-conversation access check.
-    ///
-    /// This is true for agents, and for supervisors who supply an `epoch`, the number that identifies an assignment.
-    /// The state machine then checks that the assignment is theirs.
-    pub fn is_fenced(&self, epoch: Option<Epoch>) -> bool {
-        match &self.who {
-            IdentityKind::Agent { .. } => true,
-            IdentityKind::Supervisor { .. } => epoch.is_some(),
-            IdentityKind::Customer(_) | IdentityKind::Admin(_) => false,
-        }
-    }
-
     /// Returns the author to record for the caller's command.
     ///
-    /// `epoch` is the number that identifies an assignment. An agent or supervisor who supplies it acts as the
-    /// assignee. Administrators, and supervisors without an `epoch`, act with supervisor authority. It is ignored for
-    /// customers.
+    /// `epoch` is the number that identifies an assignment. A person who supplies it acts as the assignee, which the
+    /// state machine verifies. Keys, and people without an `epoch`, act on their own authority, so call [`permit_on`]
+    /// first. It is ignored for customers.
     ///
     /// # Errors
-    /// Returns [`Denied::EpochMissing`] if the caller is an agent and `epoch` is `None`.
+    /// Returns [`Denied::EpochMissing`] if `epoch` is `None` and the person can act only as an assignee.
     pub fn author(&self, epoch: Option<Epoch>) -> Result<Author, Denied> {
+        let has_authority = self.has(Permission::ConversationsWrite) || self.has(Permission::ConversationsManage);
         match (&self.who, epoch) {
             (IdentityKind::Customer(_), _) => Ok(Author::Customer),
-            (IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. }, Some(epoch)) => {
-                Ok(Author::Agent { agent: *agent, epoch })
-            }
-            (IdentityKind::Agent { .. }, None) => Err(Denied::EpochMissing),
-            (IdentityKind::Supervisor { .. } | IdentityKind::Admin(_), None) | (IdentityKind::Admin(_), Some(_)) => {
-                Ok(Author::Supervisor(self.principal()))
-            }
+            (IdentityKind::Agent { agent, .. }, Some(epoch)) => Ok(Author::Agent { agent: *agent, epoch }),
+            (IdentityKind::Agent { .. }, None) if !has_authority => Err(Denied::EpochMissing),
+            _ => Ok(Author::Supervisor(self.principal())),
         }
     }
 
@@ -297,7 +413,7 @@ impl Identity {
     pub fn speaker(&self, epoch: Option<Epoch>, view: Option<&ConversationView>) -> Result<Author, Denied> {
         let takes_part = |agent: AgentId| match view {
             Some(view) => view.agent != Some(agent) && role_in(agent, view).is_some(),
-            None => matches!(self.who, IdentityKind::Agent { .. }),
+            None => true,
         };
         match (self.agent(), epoch) {
             (Some(agent), None) if takes_part(agent) => Ok(Author::Participant { agent }),
@@ -313,7 +429,7 @@ impl Identity {
     pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(customer) => *customer == view.customer,
-            IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => {
+            IdentityKind::Agent { agent, .. } => {
                 owns(*agent, view)
                     || view.also_offered.contains(agent)
                     || role_in(*agent, view).is_some()
@@ -321,23 +437,28 @@ impl Identity {
                     || view.schedule.is_some_and(|schedule| waits_for(*agent, &schedule))
                     || is_mentioned(*agent, view)
             }
-            IdentityKind::Admin(_) => false,
+            IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => false,
         }
     }
 
     /// Returns whether the caller may see the conversation, or even know that it exists.
     pub fn may_see(&self, view: &ConversationView) -> bool {
+        let handles = self.has(Permission::ConversationsHandle);
         match &self.who {
             IdentityKind::Customer(_) => self.is_party_to(view),
+            _ if self.has_authority_over(Action::Read, view) => true,
             IdentityKind::Agent { settings, .. } => {
-                self.is_party_to(view)
-                    || (matches!(view.phase, Phase::Waiting | Phase::Scheduled)
-                        && view.queue.is_some_and(|queue| settings.queues.contains_key(&queue)))
+                let is_in_own_queue = matches!(view.phase, Phase::Waiting | Phase::Scheduled)
+                    && view.queue.is_some_and(|queue| settings.queues.contains_key(&queue));
+                (handles && is_in_own_queue)
+                    || ((handles || self.has_authority(Action::Read)) && self.is_party_to(view))
             }
-            IdentityKind::Supervisor { .. } | IdentityKind::Admin(_) => true,
+            IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => false,
         }
     }
 }
+
+const PEOPLE_ONLY: &str = "only a signed-in member of the workspace can perform this action";
 
 /// Returns whether the conversation is offered or assigned to `agent`, including while paused or in wrap-up.
 fn owns(agent: AgentId, view: &ConversationView) -> bool {
@@ -397,33 +518,22 @@ fn role_permits(role: Role, action: Action) -> bool {
     }
 }
 
-/// Checks whether the caller's role allows `action`, regardless of the conversation.
+/// Checks whether the caller's permissions allow `action`, regardless of the conversation.
 ///
 /// # Errors
-/// Returns [`Denied::Forbidden`] if the role, or the agent's settings, do not allow the action.
+/// Returns [`Denied::Forbidden`] if the permissions, or the agent's settings, do not allow the action.
 pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
-    use Action::*;
+    identity.check(action.requirement())?;
     match (&identity.who, action) {
-        (_, Read) => Ok(()),
-        (IdentityKind::Customer(_), PostMessage | MarkRead | Typing | SetAttributes | Close | Reopen | Resume) => {
-            Ok(())
+        (IdentityKind::Agent { settings, .. }, Action::Pull)
+            if !settings.can_self_assign && !identity.has_authority(action) =>
+        {
+            Err(Denied::Forbidden(
+                "this agent is not allowed to self-assign conversations",
+            ))
         }
-        (
-            IdentityKind::Customer(_),
-            Schedule | CancelSchedule | RequestCallback | WantPerson | Rate | SetPushSubscription,
-        ) => Ok(()),
-        (IdentityKind::Customer(_), _) => Err(Denied::Forbidden("customers cannot perform this action")),
-        (_, WantPerson | SetPushSubscription) => Err(Denied::Forbidden("only customers can perform this action")),
-        (_, Rate) => Err(Denied::Forbidden("only the customer can rate a conversation")),
-        (IdentityKind::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
-            Err(Denied::Forbidden("this action requires the supervisor role"))
-        }
-        (IdentityKind::Agent { settings, .. }, Pull) if !settings.can_self_assign => Err(Denied::Forbidden(
-            "this agent is not allowed to self-assign conversations",
-        )),
-        (IdentityKind::Agent { .. } | IdentityKind::Supervisor { .. }, _) => Ok(()),
-        (IdentityKind::Admin(_), Override | AssignByHand | Why | Close) => Ok(()),
-        (IdentityKind::Admin(_), _) => Err(Denied::Forbidden("an API key cannot participate in conversations")),
+        (_, Action::JoinAs) => identity.check(Requirement::Staff),
+        _ => Ok(()),
     }
 }
 
@@ -440,7 +550,7 @@ pub fn permit_keep_age(identity: &Identity, keep_age: bool) -> Result<(), Denied
     }
 }
 
-/// Checks whether the caller may perform `action` on this conversation, including the role check of [`permit`].
+/// Checks whether the caller may perform `action` on this conversation, including the check of [`permit`].
 ///
 /// The conversation's phase and epoch are checked later, by the state machine.
 ///
@@ -448,39 +558,33 @@ pub fn permit_keep_age(identity: &Identity, keep_age: bool) -> Result<(), Denied
 /// Returns [`Denied::Hidden`] if the caller may not see the conversation, and [`Denied::Forbidden`] if they may see it
 /// but not perform the action.
 pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -> Result<(), Denied> {
-    if !identity.may_see(view) {
+    // A key that can only write may do so without being able to read.
+    let has_authority = identity.has_authority_over(action, view);
+    if !has_authority && !identity.may_see(view) {
         return Err(Denied::Hidden);
     }
     permit(identity, action)?;
-    match &identity.who {
-        IdentityKind::Agent { agent, .. } if owns(*agent, view) => Ok(()),
-        IdentityKind::Agent { .. }
-            if matches!(
-                action,
-                Action::Read | Action::Pull | Action::Why | Action::AnswerInvitation
-            ) =>
-        {
-            Ok(())
-        }
+    let IdentityKind::Agent { agent, settings } = &identity.who else {
+        // `permit` has checked a key's permission, and `may_see` that the conversation is the customer's.
+        return Ok(());
+    };
+    let role = role_in(*agent, view);
+    let wrong_role = Denied::Forbidden("your role in the conversation does not allow this action");
+    match action {
+        _ if owns(*agent, view) => Ok(()),
+        // A typing indicator would reveal a participant who is hidden from the customer.
+        Action::Typing if role.is_some_and(|role| !role.speaks()) => Err(wrong_role),
+        _ if has_authority => Ok(()),
+        Action::Read | Action::Why | Action::AnswerInvitation => Ok(()),
+        Action::Pull if view.queue.is_some_and(|queue| settings.queues.contains_key(&queue)) => Ok(()),
         // A mentioned agent may reply with a note.
-        IdentityKind::Agent { agent, .. } if action == Action::PostNote && is_mentioned(*agent, view) => Ok(()),
-        IdentityKind::Agent { agent, .. } => match role_in(*agent, view) {
+        Action::PostNote if is_mentioned(*agent, view) => Ok(()),
+        Action::CancelSchedule if view.schedule.is_some_and(|schedule| waits_for(*agent, &schedule)) => Ok(()),
+        _ => match role {
             Some(role) if role_permits(role, action) => Ok(()),
-            Some(_) => Err(Denied::Forbidden(
-                "your role in the conversation does not allow this action",
-            )),
+            Some(_) => Err(wrong_role),
             None => Err(Denied::Forbidden("the conversation is not assigned to you")),
         },
-        // A typing indicator would reveal a supervisor who is hidden from the customer.
-        IdentityKind::Supervisor { agent, .. } if action == Action::Typing && !owns(*agent, view) => {
-            match role_in(*agent, view) {
-                Some(role) if !role.speaks() => Err(Denied::Forbidden(
-                    "your role in the conversation does not allow this action",
-                )),
-                _ => Ok(()),
-            }
-        }
-        _ => Ok(()),
     }
 }
 

@@ -106,14 +106,9 @@ mod tests {
     use routing::ids::CustomerId;
 
     use super::*;
-    use protocol::access::IdentityKind;
 
     fn customer(name: &str) -> Identity {
-        Identity {
-            tenant: TenantId(1),
-            who: IdentityKind::Customer(CustomerId(name.to_owned())),
-            signed: Arc::default(),
-        }
+        Identity::for_customer(TenantId(1), CustomerId(name.to_owned()))
     }
 
     #[test]

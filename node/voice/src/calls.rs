@@ -8,14 +8,12 @@
 
 pub(crate) mod recording;
 
-use std::sync::Arc;
-
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::Start;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
 use policy::rules::RoutingOverrides;
-use protocol::access::{Identity, IdentityKind};
+use protocol::access::Identity;
 use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
@@ -281,11 +279,7 @@ impl AuthenticatedLine {
     /// Returns the identity under which the commands for `call` are submitted. Each call has its own, because the
     /// cluster remembers only a few idempotency keys per identity.
     fn identity(&self, call: &str) -> Identity {
-        Identity {
-            tenant: self.tenant,
-            who: IdentityKind::Admin(format!("call {call}")),
-            signed: Arc::default(),
-        }
+        Identity::operator(self.tenant, format!("call {call}"))
     }
 
     /// Adds a transcript entry when the assigned agent and the caller become connected. Returns the epoch of the most

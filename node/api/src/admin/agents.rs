@@ -232,7 +232,7 @@ pub async fn put_access(
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
     JsonBody(access): JsonBody<AccessBody>,
 ) -> Reply<AccessBody> {
-    let by = Administrator(admin.0.clone()).within(tenant);
+    let by = admin.clone().within(tenant);
     // Fail if the agent does not exist.
     let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
     state.audit_agent_access(&by, agent, access.disabled).await?;

@@ -10,7 +10,7 @@ use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query};
 use policy::rules::{RoutingOverrides, RuleContext, check_all, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
-use protocol::access::{Identity, IdentityKind};
+use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes, attributes_in};
 use routing::ids::{Channel, CustomerId, QueueId, TenantId};
 use routing::settings::{AgentSettings, Policy};
@@ -95,9 +95,8 @@ pub async fn test_rules(
     }
     let customer = CustomerId(request.customer);
     let identity = Identity {
-        tenant,
-        who: IdentityKind::Customer(customer.clone()),
         signed: attributes_in(request.trusted).into(),
+        ..Identity::for_customer(tenant, customer.clone())
     };
     let situation = RuleContext {
         attributes: &identity.attributes(attributes_in(request.attributes))?,

@@ -16,11 +16,11 @@ use engine::AppState;
 use engine::actors::effect::EffectError;
 use engine::actors::sink::{Sink, Subscription};
 use engine::feedback;
-use engine::http::caller::Administrator;
 use engine::query::feedback::SURVEY_INVITATION;
 use engine::query::{self, is_full};
 use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
+use protocol::access::Identity;
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -312,7 +312,7 @@ impl InvitationSender {
     /// Sends a survey invitation, or skips it if it is permanently rejected, for example for lack of consent. Returns
     /// an error if a retry may succeed.
     async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
-        let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
+        let identity = Identity::operator(self.tenant, Survey::KIND);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
         let campaign = (self.later.campaign.clone(), self.campaign.clone());

@@ -12,6 +12,7 @@ use cluster::codec;
 use cluster::transport::NodeId;
 use parking_lot::Mutex;
 use routing::ids::{AgentId, TenantId};
+use routing::resources::ResourceId;
 use routing::settings::AgentSettings;
 use tokio::sync::Notify;
 
@@ -25,7 +26,13 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a tenant's cached agents may go unused before they are evicted.
 const CACHE_TTL: Duration = Duration::from_secs(600);
 
-pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
+/// What determines the permissions of a tenant's agents.
+#[derive(Default, PartialEq)]
+pub(crate) struct Agents {
+    pub(crate) settings: BTreeMap<AgentId, Arc<AgentSettings>>,
+    /// The current version of each custom role and team.
+    pub(crate) versions: BTreeMap<ResourceId, u64>,
+}
 
 /// A cache of agent settings for the tenants that have no replica on this node.
 #[derive(Default)]
@@ -56,7 +63,12 @@ impl AgentCache {
         let mut agent_cache = self.by_tenant.lock();
         let cached = agent_cache.get_mut(&tenant)?;
         cached.used = Instant::now();
-        cached.agents.get(&agent).cloned()
+        cached.agents.settings.get(&agent).cloned()
+    }
+
+    /// Returns the cached version of a custom role or team.
+    pub(crate) fn version(&self, tenant: TenantId, id: &ResourceId) -> Option<u64> {
+        self.by_tenant.lock().get(&tenant)?.agents.versions.get(id).copied()
     }
 
     /// Stores a tenant's agents and returns whether they differ from the cached ones.

@@ -1,4 +1,7 @@
-//! Extractors that read bearer tokens, API keys and idempotency keys from request headers.
+//! Authenticates requests, and provides extractors for the caller and the idempotency key.
+//!
+//! The router's access layer authenticates each request once, enforces the route's `x-permission`, and stores the
+//! caller in the request's extensions. The extractors read it from there.
 
 use std::sync::Arc;
 
@@ -6,10 +9,10 @@ use axum::extract::FromRequestParts;
 use axum::http::header::{AUTHORIZATION, HeaderName};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
-use protocol::access::{Identity, IdentityKind};
+use protocol::access::{Identity, IdentityKind, Permissions, built_in_role};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
-use routing::ids::{CustomerId, TenantId};
+use routing::ids::{AgentId, CustomerId, TenantId};
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -21,25 +24,28 @@ use crate::service::auth::{AuthError, VerifiedToken};
 use crate::service::backend::{Authenticator, Backend};
 use crate::service::request_key::RequestKey;
 
-/// An extractor that requires the bearer token of a customer, agent or supervisor.
+/// An extractor for the authenticated caller on the public port: a customer, a member of the workspace or an API key.
+#[derive(Clone)]
 pub struct Caller(pub Identity);
 
-/// An extractor that requires the bearer token of an agent or supervisor.
+/// An extractor like [`Caller`] that refuses customers.
 pub struct Staff(pub Identity);
 
-/// An extractor that requires the bearer token of a supervisor.
-pub struct Supervisor(pub Identity);
-
-/// An extractor that requires an admin API key. It holds the key's name.
-pub struct Administrator(pub String);
+/// An extractor for the caller of a route under `/v1/admin/`, who has met the route's `x-permission`.
+#[derive(Clone)]
+pub enum Administrator {
+    /// The cluster's operator on the admin port, identified by the name of their key.
+    Operator(String),
+    /// A member or API key, on the public port, of the tenant in the request path.
+    Workspace(Identity),
+}
 
 impl Administrator {
-    /// Returns the identity under which this administrator acts in `tenant`.
+    /// Returns the identity under which the caller acts in `tenant`, which must be the tenant in the request path.
     pub fn within(self, tenant: TenantId) -> Identity {
-        Identity {
-            tenant,
-            who: IdentityKind::Admin(self.0),
-            signed: Arc::default(),
+        match self {
+            Self::Operator(name) => Identity::operator(tenant, name),
+            Self::Workspace(identity) => identity,
         }
     }
 }
@@ -110,11 +116,11 @@ pub async fn verify(
 }
 
 /// Resolves a verified token to an identity. A staff token is looked up among the tenant's agents, while a customer
-/// token needs no lookup.
+/// token needs no lookup. The permissions never exceed those of the built-in role in the token's `role` claim.
 ///
 /// # Errors
-/// Returns `forbidden` (403) if the agent is unknown or disabled, or if the token claims the supervisor role for an
-/// agent who is not a supervisor. Also fails if the query fails.
+/// Returns `forbidden` (403) if the agent is unknown or disabled, or if the token claims the supervisor role for someone
+/// who has only an agent's permissions. Also fails if the query fails.
 pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<Identity, Problem> {
     let VerifiedToken {
         tenant,
@@ -126,39 +132,101 @@ pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<
     } = verified;
     let signed = Arc::new(attributes_in(attributes));
     if role == Role::Customer {
-        let who = IdentityKind::Customer(CustomerId(subject));
-        return Ok(Identity { tenant, who, signed });
+        let customer = Identity::for_customer(tenant, CustomerId(subject));
+        return Ok(Identity { signed, ..customer });
     }
-    let record = match agent {
-        Some(agent) => backend.query(tenant, query::Agent(agent)).await?,
-        None => backend.query(tenant, query::AgentByName(subject)).await?,
+    let person = agent.map_or(query::Access::ByName(subject), query::Access::ById);
+    let identity = resolve(backend, tenant, person).await?;
+    if role == Role::Supervisor && token_role(identity.permissions) != Role::Supervisor {
+        return Err(Problem::forbidden(
+            "the token has the supervisor role, but the agent is not a supervisor: change `role` in the agent's settings",
+        ));
+    }
+    Ok(Identity {
+        signed,
+        permissions: identity.permissions.intersection(token_permissions(role)),
+        ..identity
+    })
+}
+
+/// Returns the most that a token with this `role` claim can do.
+pub fn token_permissions(role: Role) -> Permissions {
+    let name = match role {
+        Role::Customer => return Permissions::NONE,
+        Role::Agent => "agent",
+        Role::Supervisor => "supervisor",
     };
-    let record = record.ok_or(AuthError::UnknownAgent)?;
-    let (agent, settings) = (record.agent, Arc::clone(&record.settings));
-    if backend.metadata().is_disabled(tenant, agent) {
+    built_in_role(name).unwrap_or_default()
+}
+
+/// Returns the `role` claim for a token of a person with `permissions`.
+pub fn token_role(permissions: Permissions) -> Role {
+    match permissions.is_subset(token_permissions(Role::Agent)) {
+        true => Role::Agent,
+        false => Role::Supervisor,
+    }
+}
+
+/// Returns the identity of a member of the workspace, with the permissions of their role and the queues of their teams.
+/// It has no session.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the agent is unknown or disabled. Also fails if the query fails.
+pub async fn staff_identity(backend: &dyn Backend, tenant: TenantId, agent: AgentId) -> Result<Identity, Problem> {
+    resolve(backend, tenant, query::Access::ById(agent)).await
+}
+
+async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access) -> Result<Identity, Problem> {
+    let access = backend.query(tenant, person).await?.ok_or(AuthError::UnknownAgent)?;
+    if backend.metadata().is_disabled(tenant, access.agent) {
         return Err(AuthError::Disabled.into());
     }
-    let who = match role {
-        Role::Supervisor if !routing::roles::is_supervisory(&settings.role) => {
-            return Err(Problem::forbidden(
-                "the token has the supervisor role, but the agent is not a supervisor: set `role = \"supervisor\"` in the agent's settings",
-            ));
-        }
-        Role::Supervisor => IdentityKind::Supervisor { agent, settings },
-        _ => IdentityKind::Agent { agent, settings },
+    let who = IdentityKind::Agent {
+        agent: access.agent,
+        settings: Arc::clone(&access.settings),
     };
-    Ok(Identity { tenant, who, signed })
+    Ok(Identity {
+        queues: access.scope(),
+        fingerprint: access.fingerprint,
+        ..Identity::new(tenant, who, access.permissions)
+    })
+}
+
+/// Authenticates a request on the public port. The operator's keys are not valid there.
+///
+/// # Errors
+/// Returns 401 if the credential is missing or invalid, and 403 if its owner has no access. Also fails if the cluster is
+/// unavailable.
+pub async fn authenticate(parts: &Parts, state: &AppState) -> Result<Identity, Problem> {
+    let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
+    let verified = verify(&*state.authority, &*state.backend, token).await??;
+    identify(&*state.backend, verified).await
+}
+
+/// Authenticates a request on the admin port, and returns the name of the operator's key.
+///
+/// # Errors
+/// Returns 401 if the key is missing or unknown.
+pub fn authenticate_operator(headers: &HeaderMap, state: &AppState) -> Result<String, Problem> {
+    let given = headers.get(API_KEY).and_then(|value| value.to_str().ok());
+    let Some(key) = given.or_else(|| bearer(headers)) else {
+        let detail = "an API key is required: send `Authorization: Bearer <key>` or `X-Api-Key: <key>`";
+        return Err(Problem::unauthenticated("unauthenticated", detail));
+    };
+    Ok(state.authority.api_key(key)?)
 }
 
 impl FromRequestParts<AppState> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
-        let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
-        let verified = verify(&*state.authority, &*state.backend, token).await??;
-        let identity = identify(&*state.backend, verified).await?;
-        check_rate_limit(state, &identity)?;
-        Ok(Self(identity))
+        if let Some(caller) = parts.extensions.get::<Self>() {
+            return Ok(caller.clone());
+        }
+        let caller = Self(authenticate(parts, state).await?);
+        check_rate_limit(state, &caller.0)?;
+        parts.extensions.insert(caller.clone());
+        Ok(caller)
     }
 }
 
@@ -177,28 +245,6 @@ pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Pro
     })
 }
 
-/// Checks that the caller is a supervisor or an administrator.
-///
-/// # Errors
-/// Returns `forbidden` (403) for any other caller.
-pub fn require_supervisor(identity: &Identity) -> Result<(), Problem> {
-    if identity.oversees() {
-        return Ok(());
-    }
-    Err(Problem::forbidden(
-        "not permitted: only supervisors can perform this action",
-    ))
-}
-
-impl FromRequestParts<AppState> for Supervisor {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
-        let Caller(identity) = Caller::from_request_parts(parts, state).await?;
-        require_supervisor(&identity).map(|()| Self(identity))
-    }
-}
-
 impl FromRequestParts<AppState> for Staff {
     type Rejection = Problem;
 
@@ -206,7 +252,7 @@ impl FromRequestParts<AppState> for Staff {
         let Caller(identity) = Caller::from_request_parts(parts, state).await?;
         match identity.who {
             IdentityKind::Customer(_) => Err(Problem::forbidden(
-                "only agents and supervisors can perform this action",
+                "not permitted: customers cannot perform this action",
             )),
             _ => Ok(Self(identity)),
         }
@@ -216,12 +262,9 @@ impl FromRequestParts<AppState> for Staff {
 impl FromRequestParts<AppState> for Administrator {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
-        let given = parts.headers.get(API_KEY).and_then(|value| value.to_str().ok());
-        let Some(key) = given.or_else(|| bearer(&parts.headers)) else {
-            let detail = "an API key is required: send `Authorization: Bearer <key>` or `X-Api-Key: <key>`";
-            return Err(Problem::unauthenticated("unauthenticated", detail));
-        };
-        Ok(Self(state.authority.api_key(key)?))
+    async fn from_request_parts(parts: &mut Parts, _: &AppState) -> Result<Self, Problem> {
+        // Only the access layer knows the port and the route's requirement, so there is no fallback here.
+        let admin = parts.extensions.get::<Self>().cloned();
+        admin.ok_or_else(|| AuthError::Missing.into())
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use policy::rules::{Classified, RuleContext};
-use protocol::access::{Action, Identity, IdentityKind, last_assignee, permit, permit_keep_age, permit_on};
+use protocol::access::{Action, Identity, last_assignee, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use routing::channels::OutboundStart;
@@ -266,13 +266,13 @@ async fn was_last_assignee(
 }
 
 /// Returns the conversations that the calling agent may search and read. Returns `None` for customers, and for
-/// supervisors and administrators, who may read everything.
+/// callers with `conversations:read`, who may read everything in their queue scope.
 ///
 /// # Errors
 /// Returns an error if a query fails.
 pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
     let (tenant, after) = (identity.tenant, u64::MAX);
-    let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
+    let Some(agent) = identity.agent().filter(|_| !identity.has_authority(Action::Read)) else {
         return Ok(None);
     };
     let stream = core.query(tenant, query::AgentEvents { agent, after }).await?;
@@ -317,6 +317,7 @@ pub async fn execute(
     identity: &Identity,
     mut request: CommandRequest,
 ) -> Result<Receipt, Problem> {
+    identity.check(request.frame.requirement())?;
     let key = (request.frame.number_mut()).map(|number| identity.key(request.instance, *number));
     let command = match request.frame.conversation() {
         Some(conversation) => on_conversation(core, identity, conversation, request).await?,
@@ -392,13 +393,21 @@ async fn on_conversation(
     let (action, given) = required_action(&frame);
     permit(identity, action)?;
     // The state authorizes these itself, by agent and epoch or by the agent's role in the conversation.
-    let fenced = (given.is_some() || by_own_name(&frame)) && identity.agent().is_some();
+    let is_person = identity.agent().is_some();
+    let has_authority = identity.has_authority(action);
+    let is_unsnooze_by_authority = action == Action::CancelSchedule && has_authority;
+    let fenced = is_person && (given.is_some() || by_own_name(&frame)) && !is_unsnooze_by_authority;
     let view = match known {
+        // Whether the caller may transfer someone else's conversation depends on its queue.
+        _ if fenced && action == Action::Transfer && has_authority && !identity.queues.is_all() => {
+            let view = core.query(identity.tenant, query::Conversation(conversation)).await?;
+            view.map(Arc::new)
+        }
         _ if fenced => None,
         Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
         // The connection's view may be stale. For an agent's action that lacks only an epoch, check visibility here and
         // leave the rest to the state.
-        _ if matches!(identity.who, IdentityKind::Agent { .. }) && by_author(&frame) => {
+        _ if is_person && !has_authority && by_author(&frame) => {
             match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
                 Ok(view) => Some(Arc::new(view)),
                 // This may be a retry of a message that a participant sent before leaving.
@@ -421,7 +430,9 @@ async fn on_conversation(
         identity,
         conversation,
         given,
-        epoch: view.as_ref().map_or(given, |view| current_epoch(identity, given, view)),
+        epoch: view
+            .as_ref()
+            .map_or(given, |view| current_epoch(identity, action, given, view)),
         view,
     };
     request.command(frame)

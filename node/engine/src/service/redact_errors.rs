@@ -33,7 +33,7 @@ where
     let (IdentityKind::Agent { agent, .. }, Some(conversation)) = (&identity.who, conversation) else {
         return error;
     };
-    if !matches!(error, EngineError::Rejected(_)) {
+    if identity.sees_all_conversations() || !matches!(error, EngineError::Rejected(_)) {
         return error;
     }
     let output = ask(query::Conversation(conversation).into()).await;

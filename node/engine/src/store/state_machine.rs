@@ -72,7 +72,13 @@ impl StateMachine for ShardStateMachine {
         state.enter(batch.version);
         for envelope in &decoded {
             *commands.entry(envelope.tenant).or_default() += 1;
-            of_agents |= matches!(envelope.command, Command::PutAgent { .. } | Command::RemoveAgent { .. });
+            of_agents |= match &envelope.command {
+                Command::PutAgent { .. } | Command::RemoveAgent { .. } => true,
+                Command::ChangeResources { changes, .. } => changes
+                    .iter()
+                    .any(|change| crate::query::defines_access(&change.resource)),
+                _ => false,
+            };
             if matches!(envelope.command, Command::Checkpoint { .. }) {
                 self.feed.checkpointed(envelope.tenant);
             }

@@ -23,7 +23,7 @@ use foldhash::HashMap;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use protocol::access::{Action, Identity, IdentityKind};
+use protocol::access::{Action, Identity, IdentityKind, Permission};
 use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
@@ -198,6 +198,9 @@ impl Connection {
 
     /// Handles a frame from the client. Immediate responses are appended to `out`, and all other work starts as a job.
     pub fn frame(&mut self, ClientEnvelope { id, frame }: ClientEnvelope, out: &mut OutboundQueue) {
+        if let Err(denied) = self.caller.identity.check(frame.requirement()) {
+            return fail(id, denied.into(), out);
+        }
         match frame {
             ClientFrame::Ping {} => out.push(&ServerFrame::Pong {
                 id,
@@ -382,9 +385,9 @@ impl Connection {
 pub(super) fn role_of(caller: &Caller) -> &'static str {
     match &caller.identity.who {
         IdentityKind::Customer(_) => "customer",
+        IdentityKind::Agent { .. } if caller.identity.has(Permission::ConversationsManage) => "supervisor",
         IdentityKind::Agent { .. } => "agent",
-        IdentityKind::Supervisor { .. } => "supervisor",
-        IdentityKind::Admin(_) => "admin",
+        IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => "admin",
     }
 }
 

@@ -50,8 +50,8 @@ pub async fn authenticate_caller(
     let (signed_by, origin) = (verified.signed_by.clone(), verified.origin.clone());
     let identity = identify(engine, verified).await?;
     let name = match &identity.who {
-        IdentityKind::Agent { settings, .. } | IdentityKind::Supervisor { settings, .. } => settings.name.clone(),
-        IdentityKind::Customer(_) | IdentityKind::Admin(_) => subject,
+        IdentityKind::Agent { settings, .. } => settings.name.clone(),
+        IdentityKind::Customer(_) | IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => subject,
     };
     Ok(Caller {
         identity,
@@ -106,12 +106,13 @@ impl GatewayBackend for NodeBackend {
         let directory = self.engine.metadata();
         let key = self.state.token_key(identity.tenant, &signed_by.kid).ok().flatten();
         let agent_is = match &identity.who {
-            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
+            IdentityKind::Agent { agent, settings } => {
                 let now = self.engine.local_agent_settings(identity.tenant, *agent);
                 let may = !directory.is_disabled(identity.tenant, *agent);
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
+                    && self.engine.local_access_fingerprint(identity.tenant, settings) == identity.fingerprint
             }
-            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => true,
         };
         agent_is && key.is_some_and(|key| signed_by.is(&key))
     }

@@ -27,6 +27,13 @@ macro_rules! permissions {
                     $(Self::$variant => $name,)*
                 }
             }
+
+            /// Returns the reason to give to a caller who lacks this permission.
+            pub(super) const fn denial(self) -> &'static str {
+                match self {
+                    $(Self::$variant => concat!("this action requires the `", $name, "` permission"),)*
+                }
+            }
         }
     };
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A node-wide counter that increases whenever an agent's settings or a token verification key changes.
+/// A node-wide counter that increases whenever an agent's settings, a role, a team or a credential changes.
 ///
 /// Each open connection remembers the last value that it saw, and rechecks its permissions only after an increase.
 /// Clones share the counter.

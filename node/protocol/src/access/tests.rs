@@ -43,33 +43,35 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
     }
 }
 
-fn identity(who: IdentityKind) -> Identity {
-    Identity {
-        tenant: TenantId(1),
-        who,
-        signed: Arc::default(),
-    }
+fn identity(role: &str, who: IdentityKind) -> Identity {
+    Identity::new(TenantId(1), who, built_in_role(role).unwrap())
 }
 
 fn customer(name: &str) -> Identity {
-    identity(IdentityKind::Customer(CustomerId(name.into())))
+    Identity::for_customer(TenantId(1), CustomerId(name.into()))
 }
 
 fn agent(id: u128, queues: &[QueueId]) -> Identity {
-    identity(IdentityKind::Agent {
-        agent: AgentId(id),
-        settings: Arc::new(AgentSettings {
-            queues: routing::settings::Membership::plain(queues.iter().copied()),
-            ..AgentSettings::default()
-        }),
-    })
+    identity(
+        "agent",
+        IdentityKind::Agent {
+            agent: AgentId(id),
+            settings: Arc::new(AgentSettings {
+                queues: routing::settings::Membership::plain(queues.iter().copied()),
+                ..AgentSettings::default()
+            }),
+        },
+    )
 }
 
 fn supervisor() -> Identity {
-    identity(IdentityKind::Supervisor {
-        agent: AgentId(9),
-        settings: Arc::default(),
-    })
+    identity(
+        "supervisor",
+        IdentityKind::Agent {
+            agent: AgentId(9),
+            settings: Arc::default(),
+        },
+    )
 }
 
 #[test]
@@ -152,10 +154,13 @@ fn participant_permissions_follow_their_role() {
     );
     assert_eq!(allowed(&agent, Role::Conference), speaker);
     assert_eq!(allowed(&agent, Role::Consult), [Read, MarkRead, PostNote, Whisper]);
-    let supervisor = identity(IdentityKind::Supervisor {
-        agent: AgentId(2),
-        settings: Arc::default(),
-    });
+    let supervisor = identity(
+        "supervisor",
+        IdentityKind::Agent {
+            agent: AgentId(2),
+            settings: Arc::default(),
+        },
+    );
     assert!(allowed(&supervisor, Role::Barge).contains(&Typing));
     for unseen in [Role::Monitor, Role::Whisper] {
         assert!(!allowed(&supervisor, unseen).contains(&Typing), "{unseen:?}");
@@ -255,9 +260,6 @@ fn agent_commands_require_an_epoch() {
         Ok(Author::Supervisor(Principal::Agent(AgentId(9))))
     );
     assert_eq!(customer("ann").author(Some(Epoch(3))), Ok(Author::Customer));
-    assert!(
-        agent(1, &[]).is_fenced(None) && !supervisor().is_fenced(None) && !customer("ann").is_fenced(Some(Epoch(1)))
-    );
 }
 
 #[test]

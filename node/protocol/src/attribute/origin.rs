@@ -111,15 +111,14 @@ mod tests {
     #[test]
     fn attributes_are_prefixed_by_origin() {
         let who = |who, signed| Identity {
-            tenant: TenantId(1),
-            who,
             signed: Arc::new(signed),
+            ..Identity::new(TenantId(1), who, Default::default())
         };
         let customer = who(
             IdentityKind::Customer(CustomerId("ann".to_owned())),
             attributes([("vip", 1)]),
         );
-        let staff = who(IdentityKind::Admin("crm".to_owned()), BTreeMap::new());
+        let staff = who(IdentityKind::ApiKey("crm".to_owned()), BTreeMap::new());
 
         let begun = customer.attributes(attributes([("vip", 9), ("topic", 2)])).unwrap();
         assert_eq!(begun, attributes([("vip", 9), ("topic", 2), ("token.vip", 1)]));

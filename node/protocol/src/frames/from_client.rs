@@ -1,6 +1,7 @@
 //! The frames that clients send to nodes.
 
 mod accessors;
+mod requirements;
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protocol::access::{Denied, Identity, IdentityKind, permit_keep_age};
+use protocol::access::{Action, Denied, Identity, permit_keep_age};
 use protocol::frames::ClientFrame;
 use routing::command::{Author, Command};
 use routing::event::ConversationView;
@@ -14,12 +14,19 @@ use super::not_a_command;
 /// Returns the assignment epoch to put in a command. The epoch lets the state machine reject commands that refer to an
 /// earlier assignment.
 ///
-/// This is `given` if the client sent an epoch. Otherwise, it is the conversation's current epoch for an agent or the
-/// assignee, and `None` for other callers. The default is safe for any agent, because the state machine also checks the
-/// agent's ID.
-pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
-    let owns = identity.agent().is_some() && view.agent == identity.agent();
-    given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
+/// This is `given` if the client sent an epoch. Otherwise, it is the conversation's current epoch for the assignee and
+/// for a person who could only act as the assignee, and `None` for other callers. The default is safe for anyone,
+/// because the state machine also checks the agent's ID.
+pub(super) fn current_epoch(
+    identity: &Identity,
+    action: Action,
+    given: Option<Epoch>,
+    view: &ConversationView,
+) -> Option<Epoch> {
+    let as_assignee = identity
+        .agent()
+        .is_some_and(|agent| view.agent == Some(agent) || !identity.has_authority_over(action, view));
+    given.or(as_assignee.then_some(view.epoch))
 }
 
 /// The context for converting a client frame into a command on one conversation. It includes the conversation's state
@@ -74,6 +81,12 @@ impl OnConversation<'_> {
 
     fn author(&self) -> Result<Author, Problem> {
         Ok(self.identity.author(self.epoch)?)
+    }
+
+    /// Returns whether the caller may perform `action` without being involved in the conversation.
+    fn has_authority(&self, action: Action) -> bool {
+        let queue = self.view.as_ref().and_then(|view| view.queue);
+        self.identity.has_authority(action) && self.identity.queues.covers(queue)
     }
 
     fn named_epoch(&self) -> Result<Epoch, Problem> {
@@ -157,7 +170,7 @@ impl OnConversation<'_> {
                 by: self.agent()?,
                 epoch: self.named_epoch()?,
                 target: to.into(),
-                supervising: self.supervising,
+                supervising: self.has_authority(Action::Transfer),
             },
             ClientFrame::FinishWrapUp { epoch, disposition, .. } => Command::FinishWrapUp {
                 conversation,
@@ -194,7 +207,7 @@ impl OnConversation<'_> {
             ClientFrame::Pull { .. } => Command::Pull {
                 conversation,
                 agent,
-                supervising: self.supervising,
+                supervising: self.has_authority(Action::Pull),
             },
             _ => return Err(not_a_command()),
         })
@@ -256,7 +269,10 @@ impl OnConversation<'_> {
             }
             ClientFrame::Unsnooze { .. } => Command::CancelSchedule {
                 conversation,
-                by: self.identity.speaker(None, None)?,
+                by: match self.has_authority(Action::CancelSchedule) {
+                    true => self.identity.author(None)?,
+                    false => self.identity.speaker(None, None)?,
+                },
             },
             ClientFrame::Callback { contact, .. } => Command::RequestCallback {
                 conversation,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use engine::query::{self, AgentStream};
-use protocol::access::role_in;
+use protocol::access::{Permission, role_in};
 use protocol::frames::{Conversation, ServerFrame};
 use protocol::limits::FRAME_MAX_BYTES;
 use routing::event::{AgentItem, AgentItemKind, ConversationView, Phase, UnassignReason};
@@ -85,7 +85,10 @@ impl Connection {
                 AgentItemKind::Left { conversation, .. } | AgentItemKind::InvitationEnded { conversation, .. } => {
                     self.recheck_visibility(*conversation);
                 }
-                AgentItemKind::Unassigned { conversation, .. } if !self.caller.identity.oversees() => {
+                // The following of someone with `conversations:read` ends only if the conversation leaves their queues.
+                AgentItemKind::Unassigned { conversation, .. }
+                    if !self.caller.identity.has(Permission::ConversationsRead) =>
+                {
                     self.drop_following(*conversation);
                 }
                 _ => {}

@@ -69,6 +69,13 @@ impl Connection {
                 tracing::debug!("the name in a connection's token now belongs to a different agent");
                 self.rights.over = true;
             }
+            // The existing subscriptions deliver entries without checking access, so the client must reconnect.
+            Ok(caller)
+                if self.caller.identity.sees_all_conversations() && !caller.identity.sees_all_conversations() =>
+            {
+                tracing::debug!("a connection's caller can no longer read every conversation");
+                self.rights.over = true;
+            }
             Ok(caller) => {
                 self.caller = Arc::new(caller);
                 self.drop_invisible(out);

@@ -173,7 +173,7 @@ impl Connection {
         let identity = &self.caller.identity;
         let tenant = identity.tenant;
         let cursor = match identity.who {
-            IdentityKind::Agent { .. } => EntryCursor::guarded(cursor),
+            IdentityKind::Agent { .. } if !identity.sees_all_conversations() => EntryCursor::guarded(cursor),
             _ => EntryCursor::new(identity.viewer(), cursor),
         };
         let guard = self

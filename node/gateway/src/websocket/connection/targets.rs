@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use engine::query::{self, AgentRecord, QueueRecord, is_full, matches_search};
-use protocol::access::{Action, permit};
 use protocol::frames::{AgentTarget, QueueTarget, TargetFilter, TargetId, Targets};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{QueueId, TenantId};
@@ -16,9 +15,6 @@ use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
     pub(super) fn targets(&mut self, id: u64, wanted: TargetFilter, out: &mut OutboundQueue) {
-        if self.caller.identity.agent().is_none() || permit(&self.caller.identity, Action::Transfer).is_err() {
-            return fail(id, Problem::forbidden("only agents can list transfer targets"), out);
-        }
         let limit = wanted.limit.unwrap_or(PAGE_MAX);
         if !(1..=PAGE_MAX).contains(&limit) || wanted.search.len() > NAME_MAX_BYTES {
             let detail =

@@ -15,7 +15,7 @@ use engine::service::commands::Start;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
-use protocol::access::{Identity, IdentityKind, RightsVersion};
+use protocol::access::{Identity, IdentityKind, RightsVersion, built_in_role};
 use rand::Rng;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
@@ -447,9 +447,13 @@ impl GatewayBackend for Node {
             Some((token, ends)) => (token, ends.parse().unwrap()),
             None => (token, now_ms() + 3_600_000),
         };
+        let permissions = token
+            .split_once(':')
+            .and_then(|(role, _)| built_in_role(role))
+            .unwrap_or_default();
         let (name, who) = match token.split_once(':') {
             Some(("customer", name)) => (name, IdentityKind::Customer(CustomerId(name.to_owned()))),
-            Some((role @ ("agent" | "supervisor"), number)) => {
+            Some((role @ ("agent" | "supervisor" | "read_only"), number)) => {
                 let inner = self.world.inner.lock();
                 let tenant = inner.state.tenant(TENANT).unwrap();
                 let agent = number.parse().ok().map(AgentId).or_else(|| tenant.agent_named(number));
@@ -458,18 +462,13 @@ impl GatewayBackend for Node {
                 let (agent, settings) = (view.agent, view.settings);
                 match role {
                     "supervisor" if settings.role != "supervisor" => return Err(Problem::forbidden("no supervisor")),
-                    "supervisor" => (number, IdentityKind::Supervisor { agent, settings }),
                     _ => (number, IdentityKind::Agent { agent, settings }),
                 }
             }
             _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
         };
         Ok(Caller {
-            identity: Identity {
-                tenant: TENANT,
-                who,
-                signed: Arc::default(),
-            },
+            identity: Identity::new(TENANT, who, permissions),
             name: name.to_owned(),
             origin,
             expires_at_ms,
@@ -485,10 +484,10 @@ impl GatewayBackend for Node {
         let inner = self.world.inner.lock();
         let tenant = inner.state.tenant(TENANT).unwrap();
         let is_there = match &caller.identity.who {
-            IdentityKind::Agent { agent, settings } | IdentityKind::Supervisor { agent, settings } => {
+            IdentityKind::Agent { agent, settings } => {
                 tenant.agent(*agent).is_some_and(|view| view.settings == *settings)
             }
-            IdentityKind::Customer(_) | IdentityKind::Admin(_) => true,
+            IdentityKind::Customer(_) | IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => true,
         };
         is_there && !self.world.no_key.load(Ordering::Relaxed)
     }

@@ -159,6 +159,10 @@ id!(
     FileId, "file", "file"
 );
 id!(
+    /// The ID of an API key. Its text form starts with `key_`.
+    ApiKeyId, "key", "API key"
+);
+id!(
     /// The ID of a sign-in session: 128 random bits, which are not a credential. Its text form starts with `ses_`.
     SessionId, "ses", "session"
 );

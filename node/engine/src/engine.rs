@@ -58,7 +58,7 @@ use crate::subscriptions::Subscriptions;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The minimum interval between refreshes of the cluster metadata. A failed lookup triggers a refresh, so this limits
 /// the load that invalid requests can cause.
-const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
+const METADATA_READ_DELAY: Duration = Duration::from_millis(25);
 /// The delay between applying a log entry and waking a reader of the event feed, so that events are read in batches.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// The longest time that this node waits for new feed events on behalf of another node. The RPC cannot be canceled, so
@@ -117,10 +117,19 @@ struct Inner {
     agent_cache: AgentCache,
     redaction_rules: RedactionCache,
     draining: AtomicBool,
-    directory_read: tokio::sync::Mutex<Option<Instant>>,
+    directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
     /// Allows only one search or report to run on this node at a time.
     searches: Semaphore,
+}
+
+/// The state that lets concurrent refreshes of the cluster metadata share one read barrier.
+#[derive(Default)]
+struct MetadataRefresh {
+    /// The start of the last barrier, even if its caller has gone away.
+    started: Option<Instant>,
+    /// The start and the result of the last barrier that completed.
+    completed: Option<(Instant, Result<(), EngineError>)>,
 }
 
 impl Engine {
@@ -531,7 +540,8 @@ impl Engine {
         self.inner.replicas.metadata_changes()
     }
 
-    /// Brings the local cluster metadata up to date with a read barrier, at most once every 500 ms.
+    /// Brings the local cluster metadata up to date with a read barrier that starts after this call. Concurrent calls
+    /// share a barrier, and at most one starts every 25 ms.
     ///
     /// Call this before treating a failed lookup as final, because a node that has just started may still be catching
     /// up.
@@ -540,12 +550,21 @@ impl Engine {
     /// Returns an error if the metadata shard has no leader or this node is stopping.
     pub async fn refresh_metadata(&self) -> Result<(), EngineError> {
         // Unauthenticated clients can cause failed lookups, so limit the rate of barriers.
-        let mut last = self.inner.directory_read.lock().await;
-        if last.is_none_or(|at| at.elapsed() >= METADATA_READ_DELAY) {
-            self.barrier(METADATA_SHARD).await?;
-            *last = Some(Instant::now());
+        let called = Instant::now();
+        let mut refresh = self.inner.directory_read.lock().await;
+        if let Some((started, result)) = &refresh.completed
+            && *started > called
+        {
+            return result.clone();
         }
-        Ok(())
+        if let Some(started) = refresh.started {
+            tokio::time::sleep(METADATA_READ_DELAY.saturating_sub(started.elapsed())).await;
+        }
+        let started = Instant::now();
+        refresh.started = Some(started);
+        let result = self.barrier(METADATA_SHARD).await;
+        refresh.completed = Some((started, result.clone()));
+        result
     }
 
     /// Returns a counter that increases whenever this node learns of a change to agents, roles, teams or keys.

@@ -4,3 +4,4 @@ pub mod action;
 pub mod caller;
 pub mod client_address;
 pub mod input;
+pub mod session_cookie;

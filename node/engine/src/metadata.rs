@@ -1,5 +1,7 @@
-//! The cluster metadata in shard 0: tenants and their shards, token keys, SSO settings, node addresses and replica
-//! placement.
+//! The cluster metadata in shard 0: tenants and their shards, token keys, accounts, SSO settings, node addresses and
+//! replica placement.
+
+pub mod accounts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -17,6 +19,8 @@ use runtime::encryption::WrappedKey;
 use runtime::limits::REQUEST_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+use self::accounts::{AccountCommand, Accounts};
 
 /// A tenant's entry in the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +54,8 @@ pub struct ClusterMetadata {
     /// The provisioning data of agents: whether each is disabled, and the agent's ID in the identity provider. Agents
     /// with neither are omitted.
     pub staff: Staff,
+    /// The accounts, sessions and API keys of all tenants.
+    pub accounts: Accounts,
     /// The IDs of removed nodes. They cannot be reused, because Raft would assume that the new node has the old node's
     /// log.
     pub retired: BTreeSet<u64>,
@@ -137,7 +143,8 @@ pub enum MetadataCommand {
         /// The new settings, or `None` to turn single sign-on off.
         login: Option<Login>,
     },
-    /// Updates an agent's provisioning data. Fields that are `None` stay unchanged.
+    /// Updates an agent's provisioning data. Fields that are `None` stay unchanged. Disabling an agent ends their
+    /// sessions.
     PutMember {
         /// The agent's tenant.
         tenant: TenantId,
@@ -147,6 +154,13 @@ pub enum MetadataCommand {
         disabled: Option<bool>,
         /// The agent's ID in the identity provider. `Some(None)` clears it, and `None` keeps it.
         external_id: Option<Option<String>>,
+    },
+    /// Changes a tenant's accounts, sessions or API keys. Rejected if the tenant is unknown.
+    Accounts {
+        /// The tenant that owns them.
+        tenant: TenantId,
+        /// The change.
+        command: AccountCommand,
     },
     /// Removes a node from the metadata and prevents reuse of its ID.
     RetireNode {
@@ -232,6 +246,7 @@ impl ClusterMetadata {
                 }
                 MetadataReply::Done
             }
+            MetadataCommand::Accounts { tenant, command } => self.change_accounts(tenant, command),
             MetadataCommand::PutNode { node, url } => {
                 self.nodes.insert(node, url);
                 self.draining.remove(&node);
@@ -285,6 +300,9 @@ impl ClusterMetadata {
                 disabled,
                 external_id,
             } => {
+                if disabled == Some(true) {
+                    self.accounts.end_sessions(tenant, agent);
+                }
                 let member = self.staff.entry((tenant, agent)).or_default();
                 member.disabled = disabled.unwrap_or(member.disabled);
                 if let Some(external_id) = external_id {
@@ -295,6 +313,20 @@ impl ClusterMetadata {
                 }
                 MetadataReply::Done
             }
+        }
+    }
+
+    fn change_accounts(&mut self, tenant: TenantId, command: AccountCommand) -> MetadataReply {
+        if !self.tenants.contains_key(&tenant) {
+            return MetadataReply::Refused(Rejection::UnknownTenant);
+        }
+        if matches!(&command, AccountCommand::StartSession(session) if self.is_disabled(tenant, session.agent)) {
+            let why = "this agent is disabled".to_owned();
+            return MetadataReply::Refused(Rejection::NotPermitted { why });
+        }
+        match self.accounts.apply(tenant, command) {
+            Ok(()) => MetadataReply::Done,
+            Err(rejection) => MetadataReply::Refused(rejection),
         }
     }
 
@@ -355,7 +387,7 @@ pub type SharedMetadata = Arc<RwLock<Arc<ClusterMetadata>>>;
 
 impl MetadataStateMachine {
     /// Creates an empty state machine that publishes to `state`. It increments `rights` whenever a token key or an
-    /// agent's provisioning data changes.
+    /// agent's provisioning data changes, and whenever a session or API key is revoked.
     pub fn new(state: SharedMetadata, rights: RightsVersion) -> Self {
         Self {
             own: Arc::default(),
@@ -372,7 +404,9 @@ impl MetadataStateMachine {
     }
 
     fn show(&mut self, next: ClusterMetadata) {
-        let same_rights = next.keys == self.own.keys && next.staff == self.own.staff;
+        let same_rights = next.keys == self.own.keys
+            && next.staff == self.own.staff
+            && next.accounts.revocations() == self.own.accounts.revocations();
         self.own = Arc::new(next);
         *self.state.write() = self.own.clone();
         self.changes.send_replace(());
@@ -432,7 +466,8 @@ pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
     Ok(host.own)
 }
 
-/// Copies the metadata snapshot in `whole` to `to`, leaving out the data of all tenants except `tenant`.
+/// Copies the metadata snapshot in `whole` to `to`, leaving out the data of all tenants except `tenant`, and all
+/// sessions.
 ///
 /// # Errors
 /// Returns an error if reading or writing fails, or the snapshot is malformed.
@@ -445,6 +480,21 @@ pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn 
     state.data_keys.retain(|id, _| *id == tenant);
     state.logins.retain(|id, _| *id == tenant);
     state.staff.retain(|(id, _), _| *id == tenant);
+    state.accounts.retain_tenants(|id| id == tenant);
+    state.accounts.end_all_sessions();
+    host.show(state);
+    host.snapshot()(to)
+}
+
+/// Copies the metadata snapshot in `whole` to `to`, leaving out all sessions.
+///
+/// # Errors
+/// Returns an error if reading or writing fails, or the snapshot is malformed.
+pub fn write_without_sessions(whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
+    let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
+    host.restore(whole)?;
+    let mut state = ClusterMetadata::clone(&host.own);
+    state.accounts.end_all_sessions();
     host.show(state);
     host.snapshot()(to)
 }

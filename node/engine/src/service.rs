@@ -1,11 +1,13 @@
 //! The service layer: authentication, authorization and commands, shared by REST, WebSocket and background workers.
 
+mod accounts;
 pub mod addresses;
 pub mod auth;
 pub mod availability;
 pub mod backend;
 pub mod classify;
 pub mod commands;
+pub mod credentials;
 pub mod message_text;
 pub mod reads;
 pub mod receipt;
@@ -39,6 +41,7 @@ use self::receipt::ReceiptBody;
 use self::request_key::RequestKey;
 use self::signed::new_key;
 use crate::metadata::MetadataCommand;
+use crate::metadata::accounts::AccountCommand;
 use crate::query::{self, Query};
 use crate::secrets::{hidden_fields, seal_change};
 
@@ -51,6 +54,8 @@ pub struct AppState {
     pub authority: Arc<dyn Authenticator>,
     /// The audience and issuer to put in the tokens that this cluster issues.
     pub token_claims: TokenClaims,
+    /// The origin at which staff reach the cluster (`auth.public_url`), without a trailing slash.
+    pub public_url: Arc<str>,
     /// The request rate limits of customers and agents, shared with the WebSocket gateway.
     pub rates: RateLimiter,
     /// The budgets of anonymous visitors, shared with the WebSocket gateway.
@@ -296,17 +301,23 @@ impl AppState {
         Ok(self.backend.update_metadata(command).await?)
     }
 
-    /// Removes an agent and clears the agent's provisioning data from the cluster metadata.
+    /// Removes an agent, and deletes the agent's account, sessions and provisioning data from the cluster metadata.
     ///
     /// # Errors
     /// Returns an error if the removal is rejected or the cluster is unavailable.
     pub async fn remove_agent(&self, by: &Identity, key: RequestKey, agent: AgentId) -> Reply<ReceiptBody> {
-        let removed = self.submit(by, key, Command::RemoveAgent { agent }).await?;
+        let removed = self.submit(by, key, Command::RemoveAgent { agent }).await;
+        // If the agent is already gone, an earlier attempt may have failed before it deleted the account.
+        if removed.as_ref().is_err_and(|problem| problem.code != "unknown_agent") {
+            return removed;
+        }
+        self.change_accounts(by.tenant, AccountCommand::RemoveAccount { agent })
+            .await?;
         let member = (by.tenant, agent);
         if self.backend.metadata().staff.contains_key(&member) {
             self.update_member(member, Some(false), Some(None)).await?;
         }
-        Ok(removed)
+        removed
     }
 
     /// Commits a command under the caller's idempotency key and returns its receipt. It does not check access. The

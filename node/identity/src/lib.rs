@@ -26,6 +26,7 @@ mod feature;
 pub mod oidc;
 pub mod routes;
 pub mod scim;
+pub mod sessions;
 pub mod staff_tokens;
 
 pub use self::feature::IdentityFeature;

@@ -106,6 +106,8 @@ pub struct AuthSettings {
     pub leeway_s: u64,
     /// The web origins that may call the API and open WebSockets, in addition to the nodes' own. `*` allows any origin.
     pub allowed_origins: Vec<String>,
+    /// The URL at which staff reach the cluster, without a trailing slash. Defaults to `node.api_advertise`.
+    pub public_url: String,
 }
 
 /// A named key for the admin API or for encryption. Its `Debug` output redacts the secret.
@@ -503,6 +505,9 @@ impl<'a> Draft<'a> {
             .api_advertise
             .clone()
             .unwrap_or_else(|| format!("{scheme}://{}", node.api_listen));
+        if self.config.auth.public_url.is_empty() {
+            self.config.auth.public_url = self.config.node.api_advertise.clone();
+        }
         let node = &self.config.node;
         let listens = node.cluster_listen;
         if self.cluster_advertise.is_none() && (listens.ip().is_unspecified() || listens.port() == 0) {

@@ -503,6 +503,11 @@ pub fn auth_failure(reason: &'static str) {
     counter!("kaiwa_auth_failures_total", "reason" => reason).increment(1);
 }
 
+/// Counts a sign-in, by method, such as `password` or `sso`.
+pub fn session_started(method: &'static str) {
+    counter!("kaiwa_sessions_started_total", "method" => method).increment(1);
+}
+
 /// Counts a completed HTTP request and records its duration. Uncommon methods share the label `other`, which bounds
 /// cardinality.
 pub fn http_request(method: &Method, route: &str, status: StatusCode, took: Duration) {

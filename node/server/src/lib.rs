@@ -317,6 +317,7 @@ fn routers(
             engine: engine.clone(),
         }),
         token_claims: (&config.auth).into(),
+        public_url: config.auth.public_url.as_str().into(),
         rates: settings.rates.clone(),
         classifier: Arc::default(),
         egress: reloader.egress.clone(),

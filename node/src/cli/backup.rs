@@ -23,7 +23,7 @@ use super::cluster::node_at;
 use super::{CliError, block_on, counted, print_line};
 use engine::metadata::read_state;
 use engine::metadata::{METADATA_SHARD, TenantRecord};
-use engine::store::tenant_filter::TenantFilter;
+use engine::store::tenant_filter::{AllTenants, TenantFilter};
 use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
@@ -421,12 +421,12 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let nodes = args.nodes.iter().map(|node| node_at(node));
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
     let secret = args.key.get()?;
-    let part = match &args.tenant {
-        Some(tenant) => Some(block_on(alone(&args.location, secret, tenant))??),
-        None => None,
+    let part: Arc<dyn Part> = match &args.tenant {
+        Some(tenant) => block_on(alone(&args.location, secret, tenant))??,
+        None => Arc::new(AllTenants),
     };
     let streams = block_on(streams(&args.location, secret))??;
-    let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
+    let made = restore_node(&config.to_cluster_config(), &nodes, streams, Some(part));
     let dir = config.node.data_dir.display();
     let cluster = made.map_err(|error| match error {
         RestoreError::Open(StartError::Storage(cause)) if cause.kind() == io::ErrorKind::ResourceBusy => {

@@ -48,7 +48,7 @@ use engine::Feature;
 use engine::access_log::AccessLogDedup;
 use engine::engine::encoded;
 use engine::executor::CommandExecutor;
-use engine::metadata::{ClusterMetadata, MetadataCommand, TenantRecord};
+use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
 };
@@ -85,6 +85,8 @@ pub const BERT: AgentId = AgentId(12);
 pub const SUE: AgentId = AgentId(13);
 /// The key that the test node's admin API accepts.
 pub const API_KEY: &str = "an-api-key-of-the-tests-only-0001";
+/// The test node's `auth.public_url`.
+pub const PUBLIC_URL: &str = "https://kaiwa.example";
 
 fn secret(tenant: TenantId) -> String {
     format!("secret-of-a-tenant-in-tests-only-{}", { tenant.0 })
@@ -420,8 +422,10 @@ impl Backend for InMemoryBackend {
     }
 
     async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
-        self.directory.lock().apply(command);
-        Ok(())
+        match self.directory.lock().apply(command) {
+            MetadataReply::Refused(rejection) => Err(EngineError::Rejected(rejection)),
+            _ => Ok(()),
+        }
     }
 
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, _: u32) -> Result<ClusterId, InitError> {
@@ -572,6 +576,7 @@ impl TestNode {
             issuers: Vec::new(),
             leeway_s: 0,
             allowed_origins: Vec::new(),
+            public_url: PUBLIC_URL.to_owned(),
         };
         let authority: Arc<dyn Authenticator> = Arc::new(Keys {
             verifier: Verifier::new(&auth),
@@ -608,6 +613,7 @@ impl TestNode {
             backend: Arc::clone(&node) as Arc<dyn Backend>,
             authority: Arc::clone(&authority),
             token_claims: (&auth).into(),
+            public_url: PUBLIC_URL.into(),
             rates: RateLimiter::new(1_000, 10_000),
             budgets: runtime::budgets::Budgets::new(&[]),
             classifier: Arc::default(),

@@ -1,4 +1,4 @@
-//! Extracts one tenant's metadata, state and rows from a backup.
+//! Filters that select what is restored from a backup.
 
 use std::io::{self, Read, Write};
 
@@ -30,5 +30,25 @@ impl Part for TenantFilter {
         let mut state = State::read(whole)?;
         state.retain_only_tenant(self.0);
         state.capture().write(part)
+    }
+}
+
+/// A backup filter that retains all tenants. It drops their sessions, which may have been revoked since the backup.
+pub struct AllTenants;
+
+impl Part for AllTenants {
+    fn id(&self) -> u128 {
+        0
+    }
+
+    fn has_row(&self, _: ShardId, _: u8, _: &[u8]) -> bool {
+        true
+    }
+
+    fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
+        if shard == METADATA_SHARD {
+            return metadata::write_without_sessions(whole, part);
+        }
+        io::copy(whole, part).map(drop)
     }
 }

@@ -71,6 +71,7 @@ fn shown(setting: &Setting) -> (&'static str, &'static str) {
         ("tls.key_file", _) => ("", "\"./certs/node-1.key\""),
         ("node.cluster_advertise", _) => ("# ", "\"10.0.0.1:7000\""),
         ("node.api_advertise", _) => ("# ", "\"https://chat-1.example\""),
+        ("auth.public_url", _) => ("# ", "\"https://chat.example\""),
         ("node.api_tls_cert_file", _) => ("# ", "\"./certs/chat.example.pem\""),
         ("node.api_tls_key_file", _) => ("# ", "\"./certs/chat.example.key\""),
         ("node.lmtp_listen", _) => ("# ", "\"127.0.0.1:2424\""),

@@ -348,6 +348,16 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "auth",
+        key: "public_url",
+        kind: Kind::Url(|d, v| d.config.auth.public_url = v),
+        default: "",
+        needed: false,
+        doc: "URL at which staff open kaiwa, such as that of the load balancer. Invitation links, single sign-on and \
+              passkeys use it, and session cookies require HTTPS if it does. Set the same value on every node. \
+              Defaults to `node.api_advertise`.",
+    },
+    Setting {
+        section: "auth",
         key: "allowed_origins",
         kind: Kind::Texts(|d, v| d.config.auth.allowed_origins = v),
         default: "[]",
@@ -609,6 +619,7 @@ pub fn blank() -> NodeConfig {
             issuers: Vec::new(),
             leeway_s: 0,
             allowed_origins: Vec::new(),
+            public_url: String::new(),
         },
         limits: LimitSettings {
             connections: 0,

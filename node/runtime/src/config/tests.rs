@@ -47,6 +47,7 @@ fn omitted_settings_use_defaults() {
     let config = NodeConfig::parse("t", SMALLEST, NONE).unwrap();
     assert_eq!(config.node.cluster_advertise, "127.0.0.1:7000".parse().unwrap());
     assert_eq!(config.node.api_advertise, "http://127.0.0.1:8000");
+    assert_eq!(config.auth.public_url, config.node.api_advertise);
     assert_eq!(config.tls, None);
     assert_eq!(config.auth.audience, "kaiwa");
     let cluster = config.to_cluster_config();

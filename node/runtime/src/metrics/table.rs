@@ -307,6 +307,7 @@ pub const METRICS: &[Metric] = &[
         "Clients disconnected because they read too slowly.",
     ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
+    counter("kaiwa_sessions_started_total", "Sign-ins of staff, by method."),
     counter(
         "kaiwa_rate_limited_total",
         "Requests, frames and connections rejected by a limit, by limit.",
@@ -500,6 +501,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_actor_mailbox_rejected_total", &[("actor_type", "supervisor")]),
     ("kaiwa_messages_redelivered_total", &[]),
     ("kaiwa_slow_consumer_disconnects_total", &[("kind", "client")]),
+    ("kaiwa_sessions_started_total", &[("method", "password")]),
     ("kaiwa_auth_failures_total", &[("reason", "expired")]),
     ("kaiwa_auth_failures_total", &[("reason", "bad_signature")]),
     ("kaiwa_rate_limited_total", &[("limit", "frames")]),

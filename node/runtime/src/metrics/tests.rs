@@ -56,6 +56,7 @@ fn report_everything() {
     outbound_pending_bytes(100);
     slow_consumer_disconnect("bytes");
     auth_failure("expired");
+    session_started("password");
     rate_limited("connections");
     frame_rejected("too_large");
     build_info();

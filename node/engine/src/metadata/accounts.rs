@@ -1,0 +1,345 @@
+//! Accounts, sessions and API keys. They are part of the cluster metadata, so every node can authenticate a request
+//! locally and learns of a revocation as soon as it is committed.
+//!
+//! Commands carry their own times and random values, and can be repeated after an unknown outcome.
+
+mod account;
+mod api_key;
+mod session;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use routing::ids::{AgentId, ApiKeyId, Millis, SessionId, TenantId};
+use routing::rejection::Rejection;
+use serde::{Deserialize, Serialize};
+
+pub use self::account::{Account, OneTimeToken, Passkey, SsoBinding, TokenHash, TokenPurpose};
+pub use self::api_key::ApiKey;
+pub use self::session::{Session, SignInMethod};
+
+/// The maximum number of sessions per person. Another sign-in ends the oldest one.
+pub const SESSIONS_PER_AGENT_MAX: usize = 20;
+/// The maximum number of API keys per tenant.
+pub const API_KEYS_MAX: usize = 100;
+/// The number of writes per account that are remembered, to recognize a repeated command.
+const RECENT_WRITES_MAX: usize = 8;
+
+/// A change to a tenant's accounts, sessions or API keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountCommand {
+    /// Stores an account. Rejected if the stored revision is not `account.revision`, or if another account has the same
+    /// email address or single sign-on identity.
+    PutAccount {
+        /// The account's owner.
+        agent: AgentId,
+        /// The new content, with the revision that it is based on.
+        account: Account,
+        /// A random number that tells a repetition of this command from a concurrent, identical change.
+        write_id: u64,
+    },
+    /// Deletes an account and ends its owner's sessions.
+    RemoveAccount {
+        /// The account's owner.
+        agent: AgentId,
+    },
+    /// Adds a session, and drops the tenant's expired sessions. Rejected if the agent is disabled.
+    StartSession(Session),
+    /// Ends a session, if it exists.
+    EndSession(SessionId),
+    /// Ends a person's sessions.
+    EndSessions {
+        /// The person to sign out.
+        agent: AgentId,
+        /// A session to keep.
+        except: Option<SessionId>,
+    },
+    /// Ends all sessions that were started with this method.
+    EndSessionsByMethod(SignInMethod),
+    /// Adds an API key. Rejected if its name is taken, its parent was revoked, or the tenant has too many keys.
+    CreateApiKey(ApiKey),
+    /// Replaces an API key's secret. Rejected if the key was revoked or rotated in the meantime.
+    RotateApiKey {
+        /// The key's ID.
+        id: ApiKeyId,
+        /// The hash of the secret to replace.
+        from: TokenHash,
+        /// The hash of the new secret.
+        to: TokenHash,
+        /// The last characters of the new secret.
+        last_four: String,
+        /// The time until which the replaced secret stays valid, or `None` to invalidate it at once.
+        grace_until_ms: Option<Millis>,
+    },
+    /// Deletes an API key, if it exists, and all keys that descend from it.
+    RevokeApiKey(ApiKeyId),
+    /// Records that an API key was used.
+    TouchApiKey {
+        /// The key's ID.
+        id: ApiKeyId,
+        /// The time of use, in Unix milliseconds.
+        at_ms: Millis,
+    },
+}
+
+/// The accounts, sessions and API keys of all tenants. A change copies only the affected tenant's indexes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Accounts {
+    tenants: BTreeMap<TenantId, Arc<TenantAccounts>>,
+    revocations: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct TenantAccounts {
+    accounts: BTreeMap<AgentId, Arc<StoredAccount>>,
+    sessions: BTreeMap<SessionId, Arc<Session>>,
+    api_keys: BTreeMap<ApiKeyId, Arc<ApiKey>>,
+    /// The last revision given to any account, so that a recreated account never repeats one.
+    revision: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct StoredAccount {
+    account: Account,
+    recent_writes: Vec<u64>,
+}
+
+impl Accounts {
+    /// Returns an agent's account.
+    pub fn account(&self, tenant: TenantId, agent: AgentId) -> Option<&Account> {
+        Some(&self.tenants.get(&tenant)?.accounts.get(&agent)?.account)
+    }
+
+    /// Returns all accounts of a tenant.
+    pub fn accounts(&self, tenant: TenantId) -> impl Iterator<Item = (AgentId, &Account)> {
+        let all = self.tenants.get(&tenant).into_iter().flat_map(|own| &own.accounts);
+        all.map(|(agent, stored)| (*agent, &stored.account))
+    }
+
+    /// Returns the account with this email address, ignoring case.
+    pub fn by_email(&self, tenant: TenantId, email: &str) -> Option<(AgentId, &Account)> {
+        self.accounts(tenant).find(|(_, account)| account.has_email(email))
+    }
+
+    /// Returns the account that is bound to this single sign-on identity.
+    pub fn by_binding(&self, tenant: TenantId, binding: &SsoBinding) -> Option<(AgentId, &Account)> {
+        self.accounts(tenant)
+            .find(|(_, account)| account.sso.as_ref() == Some(binding))
+    }
+
+    /// Returns the account that holds a one-time token with this hash. The token may have expired or have any purpose:
+    /// use [`Account::take_token`] to redeem it.
+    pub fn by_token(&self, tenant: TenantId, hash: &TokenHash) -> Option<(AgentId, &Account)> {
+        self.accounts(tenant)
+            .find(|(_, account)| account.tokens.iter().any(|token| token.hash == *hash))
+    }
+
+    /// Returns a session, which may have expired.
+    pub fn session(&self, tenant: TenantId, id: SessionId) -> Option<&Arc<Session>> {
+        self.tenants.get(&tenant)?.sessions.get(&id)
+    }
+
+    /// Returns a person's unexpired sessions.
+    pub fn sessions(&self, tenant: TenantId, agent: AgentId, now_ms: Millis) -> impl Iterator<Item = &Arc<Session>> {
+        let own = self.tenants.get(&tenant).into_iter();
+        own.flat_map(|own| own.sessions.values())
+            .filter(move |session| session.agent == agent && now_ms < session.expires_at_ms)
+    }
+
+    /// Returns an API key, which may have expired.
+    pub fn api_key(&self, tenant: TenantId, id: ApiKeyId) -> Option<&Arc<ApiKey>> {
+        self.tenants.get(&tenant)?.api_keys.get(&id)
+    }
+
+    /// Returns all API keys of a tenant, including expired ones.
+    pub fn api_keys(&self, tenant: TenantId) -> impl Iterator<Item = &Arc<ApiKey>> {
+        let own = self.tenants.get(&tenant).into_iter();
+        own.flat_map(|own| own.api_keys.values())
+    }
+
+    /// Returns a counter that increases whenever a credential ends before its expiry. A sign-in does not increase it,
+    /// unless it displaces another session.
+    pub fn revocations(&self) -> u64 {
+        self.revocations
+    }
+
+    /// Deletes the data of every tenant for which `keep` returns `false`.
+    pub fn retain_tenants(&mut self, keep: impl Fn(TenantId) -> bool) {
+        let before = self.tenants.len();
+        self.tenants.retain(|tenant, _| keep(*tenant));
+        self.revocations += u64::from(self.tenants.len() < before);
+    }
+
+    /// Ends the sessions of all tenants.
+    pub fn end_all_sessions(&mut self) {
+        for own in self.tenants.values_mut() {
+            Arc::make_mut(own).sessions.clear();
+        }
+        self.revocations += 1;
+    }
+
+    /// Ends a person's sessions.
+    pub(super) fn end_sessions(&mut self, tenant: TenantId, agent: AgentId) {
+        if let Some(own) = self.tenants.get_mut(&tenant) {
+            let ended = Arc::make_mut(own).end_sessions(|session| session.agent == agent);
+            self.revocations += u64::from(ended);
+        }
+    }
+
+    pub(super) fn apply(&mut self, tenant: TenantId, command: AccountCommand) -> Result<(), Rejection> {
+        let revoked = Arc::make_mut(self.tenants.entry(tenant).or_default()).apply(command)?;
+        self.revocations += u64::from(revoked);
+        Ok(())
+    }
+}
+
+impl TenantAccounts {
+    /// Applies a command, and returns whether it revoked a credential.
+    fn apply(&mut self, command: AccountCommand) -> Result<bool, Rejection> {
+        match command {
+            AccountCommand::PutAccount {
+                agent,
+                account,
+                write_id,
+            } => self.put_account(agent, account, write_id).map(|()| false),
+            AccountCommand::RemoveAccount { agent } => {
+                self.accounts.remove(&agent);
+                Ok(self.end_sessions(|session| session.agent == agent))
+            }
+            AccountCommand::StartSession(session) => Ok(self.start_session(session)),
+            AccountCommand::EndSession(id) => Ok(self.sessions.remove(&id).is_some()),
+            AccountCommand::EndSessions { agent, except } => {
+                Ok(self.end_sessions(|session| session.agent == agent && Some(session.id) != except))
+            }
+            AccountCommand::EndSessionsByMethod(method) => Ok(self.end_sessions(|session| session.method == method)),
+            AccountCommand::CreateApiKey(key) => self.create_api_key(key).map(|()| false),
+            AccountCommand::RotateApiKey {
+                id,
+                from,
+                to,
+                last_four,
+                grace_until_ms,
+            } => {
+                let key = Arc::make_mut(self.api_keys.get_mut(&id).ok_or_else(|| unknown_api_key(id))?);
+                if key.hash == to {
+                    return Ok(false);
+                }
+                if key.hash != from {
+                    return Err(Rejection::Invalid {
+                        what: "key".into(),
+                        why: "another request rotated the API key at the same time".into(),
+                    });
+                }
+                key.previous = grace_until_ms.map(|until_ms| (from, until_ms));
+                key.hash = to;
+                key.last_four = last_four;
+                Ok(true)
+            }
+            AccountCommand::RevokeApiKey(id) => Ok(self.revoke_api_key(id)),
+            AccountCommand::TouchApiKey { id, at_ms } => {
+                if let Some(key) = self.api_keys.get_mut(&id).map(Arc::make_mut) {
+                    key.last_used_at_ms = key.last_used_at_ms.max(Some(at_ms));
+                }
+                Ok(false)
+            }
+        }
+    }
+
+    fn put_account(&mut self, agent: AgentId, mut account: Account, write_id: u64) -> Result<(), Rejection> {
+        let stored = self.accounts.get(&agent);
+        let mut recent_writes = stored.map(|stored| stored.recent_writes.clone()).unwrap_or_default();
+        if recent_writes.contains(&write_id) {
+            return Ok(());
+        }
+        let current = stored.map_or(0, |stored| stored.account.revision);
+        if account.revision != current {
+            return Err(Rejection::StaleResource {
+                resource: format!("the account of {agent}"),
+                expected: account.revision,
+                current,
+            });
+        }
+        for (_, other) in self.accounts.iter().filter(|(other, _)| **other != agent) {
+            let other = &other.account;
+            if account.email.as_ref().is_some_and(|email| other.has_email(email)) {
+                let what = "an account with this email address".into();
+                return Err(Rejection::AlreadyExists { what });
+            }
+            if account.sso.is_some() && account.sso == other.sso {
+                let what = "an account with this single sign-on identity".into();
+                return Err(Rejection::AlreadyExists { what });
+            }
+        }
+        self.revision += 1;
+        account.revision = self.revision;
+        recent_writes.insert(0, write_id);
+        recent_writes.truncate(RECENT_WRITES_MAX);
+        self.accounts
+            .insert(agent, Arc::new(StoredAccount { account, recent_writes }));
+        Ok(())
+    }
+
+    /// Adds a session, and returns whether it displaced another one.
+    fn start_session(&mut self, session: Session) -> bool {
+        if self.sessions.contains_key(&session.id) {
+            return false;
+        }
+        self.sessions
+            .retain(|_, other| session.created_at_ms < other.expires_at_ms);
+        let own = self.sessions.values().filter(|other| other.agent == session.agent);
+        let is_full = own.clone().count() >= SESSIONS_PER_AGENT_MAX;
+        let oldest = own.min_by_key(|other| other.created_at_ms).map(|other| other.id);
+        if is_full && let Some(oldest) = oldest {
+            self.sessions.remove(&oldest);
+        }
+        self.sessions.insert(session.id, Arc::new(session));
+        is_full
+    }
+
+    /// Ends the selected sessions, and returns whether there were any.
+    fn end_sessions(&mut self, is_selected: impl Fn(&Session) -> bool) -> bool {
+        let before = self.sessions.len();
+        self.sessions.retain(|_, session| !is_selected(session));
+        self.sessions.len() < before
+    }
+
+    fn create_api_key(&mut self, key: ApiKey) -> Result<(), Rejection> {
+        if self.api_keys.contains_key(&key.id) {
+            return Ok(());
+        }
+        if let Some(parent) = key.parent.filter(|parent| !self.api_keys.contains_key(parent)) {
+            return Err(unknown_api_key(parent));
+        }
+        if self.api_keys.values().any(|other| other.name == key.name) {
+            let what = format!("API key `{}`", key.name);
+            return Err(Rejection::AlreadyExists { what });
+        }
+        if self.api_keys.len() >= API_KEYS_MAX {
+            return Err(Rejection::TooLarge {
+                what: "number of API keys".into(),
+                is: self.api_keys.len() as u64 + 1,
+                max: API_KEYS_MAX as u64,
+            });
+        }
+        self.api_keys.insert(key.id, Arc::new(key));
+        Ok(())
+    }
+
+    /// Deletes a key and its descendants, and returns whether it existed.
+    fn revoke_api_key(&mut self, id: ApiKeyId) -> bool {
+        let before = self.api_keys.len();
+        let mut pending = vec![id];
+        while let Some(id) = pending.pop() {
+            self.api_keys.remove(&id);
+            let children = self.api_keys.values().filter(|key| key.parent == Some(id));
+            pending.extend(children.map(|key| key.id));
+        }
+        self.api_keys.len() < before
+    }
+}
+
+fn unknown_api_key(id: ApiKeyId) -> Rejection {
+    Rejection::UnknownResource(format!("API key {id}"))
+}

@@ -26,7 +26,7 @@ WORDS = "order parcel invoice blue red late broken return refund size colour ple
 CHANNEL = """
 [[secret]]
 name = "bench"
-value = "ours"
+value = "the-gateway-secret"
 [[channel]]
 name = "bench"
 channel = "web_chat"
@@ -45,7 +45,7 @@ def write(node, tenant, customers):
         for number in range(EACH):
             text = " ".join(words.choices(WORDS, k=34)) + (" wisteria" if customer == 0 else "")
             said = json.dumps({"id": f"{customer}-{number}", "from": f"c{customer}", "text": text})
-            line.request("POST", f"/v1/channels/{tenant}/bench", said, {"x-key": "ours", "Content-Type": "application/json"})
+            line.request("POST", f"/v1/channels/{tenant}/bench", said, {"x-key": "the-gateway-secret", "Content-Type": "application/json"})
             answer = line.getresponse()
             told = answer.read()
             assert answer.status == 200, told

@@ -40,7 +40,7 @@ export function makeItNoon() {
 export const textMessagesTo = (site) => `
   [[secret]]
   name = "sms"
-  value = "ours"
+  value = "the-gateway-secret"
   [[channel]]
   name = "sms"
   channel = "sms"

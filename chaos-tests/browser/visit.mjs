@@ -61,7 +61,7 @@ const mugs = (days, origin) => `
   ]
   [[secret]]
   name = "pigeon"
-  value = "ours"
+  value = "the-gateway-secret"
   [[channel]]
   name = "pigeon"
   channel = "pigeon"
@@ -244,7 +244,7 @@ await play("visit", async (scene) => {
   await mia.press("Escape");
 
   // A courier joins as an external participant, and a customer on the same channel appears in the agent's list.
-  const pigeon = (from, text) => post(`/v1/channels/${tenant}/pigeon?key=ours`, "", { from, text });
+  const pigeon = (from, text) => post(`/v1/channels/${tenant}/pigeon?key=the-gateway-secret`, "", { from, text });
   await mia.hits("#actions button", "Bring in");
   await mia.fills("#bring-in input[maxlength='32']", "driver");
   await mia.writes("Driver@Parcels.example", "#bring-in input[maxlength='254']");

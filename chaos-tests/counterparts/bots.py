@@ -119,7 +119,7 @@ class Bots:
         bots |= {"impatient": 'flow = "lead"\nclose_after = "1s"', "puppet": f'url = "{shop}"\nsecret = "robo"'}
         made = [BOT.format(name=name, more=more, people="closed" if name == "opening hours" else "support") for name, more in bots.items()]
         made += [RULE.format(name=name) for name in [*bots, "front", "connected"]]
-        made.append(cluster.shipped("telegram", telegram_bot_token="1", telegram_webhook_secret="sesame").replace("https://api.telegram.org", shop))
+        made.append(cluster.shipped("telegram", telegram_bot_token="1", telegram_webhook_secret="the-gateway-secret").replace("https://api.telegram.org", shop))
         return printed + shipped.replace("https://shop.example", shop).replace('"…"', '"sesame"') + "".join(made) + OTHERS
 
     def start(self, _):
@@ -271,7 +271,7 @@ def flows(cluster, say):
 def by_messenger(cluster, say):
     for number, (text, answers) in enumerate([("返品したい", 2), ("はい", 3)]):
         said = {"message": {"chat": {"id": 7}, "message_id": number, "from": {"first_name": "Hana"}, "text": text}}
-        headers = {"content-type": "application/json", "x-telegram-bot-api-secret-token": "sesame"}
+        headers = {"content-type": "application/json", "x-telegram-bot-api-secret-token": "the-gateway-secret"}
         urllib.request.urlopen(urllib.request.Request(f"{cluster.address}/v1/channels/{cluster.tenant}/telegram", json.dumps(said).encode(), headers), timeout=30)
         until("the replies reach Telegram", lambda: len(Shop.sent) == answers)
     assert "30日以内" in Shop.sent[0]["text"] and Shop.sent[1]["reply_markup"]["keyboard"][0] == [{"text": "はい"}], Shop.sent

@@ -65,6 +65,8 @@ cluster_listen = "127.0.0.1:{self.cluster}"
 api_listen = "127.0.0.1:{self.api}"
 admin_listen = "127.0.0.1:{admin}"
 {own}
+[egress]
+allow = ["127.0.0.0/8", "::1"]
 [tls]
 insecure_plaintext = true
 [auth]

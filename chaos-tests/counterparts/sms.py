@@ -110,13 +110,13 @@ class Gateway:
         self.ports = dict(zip(names, free_ports(len(names))))
 
     def resources(self, cluster):
-        shipped = cluster.shipped("sms", sms_key="ours", kannel_password="geheim")
+        shipped = cluster.shipped("sms", sms_webhook_secret="the-gateway-secret", kannel_password="geheim")
         return shipped.replace("127.0.0.1:13013", f"127.0.0.1:{self.ports['sendsms']}")
 
     def start(self, cluster):
         self.carrier = Carrier(self.ports["carrier"])
         file = self.folder / "kannel.conf"
-        said = {"address": cluster.address, "tenant": cluster.tenant, "key": "ours", "password": "geheim"}
+        said = {"address": cluster.address, "tenant": cluster.tenant, "key": "the-gateway-secret", "password": "geheim"}
         file.write_text(KANNEL.format(**self.ports, **said))
         self.processes = []
         for box in ("bearerbox", "smsbox"):

@@ -85,7 +85,7 @@ role = "supervisor"
 channels = {{ pigeon = {{ concurrent_max = 1 }}, web_chat = {{ concurrent_max = 1 }} }}
 [[secret]]
 name = "pigeons"
-value = "ours"
+value = "the-gateway-secret"
 "#,
         crate::world::SECRET
     );
@@ -388,7 +388,7 @@ impl Api {
         let said = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
         for url in self.urls.iter().cycle().skip(number % self.urls.len()) {
             let hook = format!("{url}/v1/channels/{TENANT}/{account}");
-            let told = self.http.post(hook).header("x-key", "ours").json(&said).send().await;
+            let told = self.http.post(hook).header("x-key", "the-gateway-secret").json(&said).send().await;
             if told.is_ok_and(|answer| answer.status().is_success()) {
                 return;
             }

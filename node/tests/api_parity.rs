@@ -98,7 +98,7 @@ impl Chat {
     /// Checks that REST and WebSocket clients see the same `undelivered` and external participant entries. To produce
     /// them, it uses a second conversation on a channel that fails every send.
     async fn loses_an_answer(&mut self) {
-        let key = json!({"value": "ours"});
+        let key = json!({"value": "the-gateway-secret"});
         self.nodes.admin(Method::PUT, "resources/secret/key", Some(key)).await;
         let service = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"},
@@ -111,7 +111,7 @@ impl Chat {
             .await;
         let api = self.nodes.cluster.api_url(1).unwrap();
         let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);
-        let told = reqwest::get(format!("{api}{path}?key=ours&id=1&from=P1&text=hello")).await;
+        let told = reqwest::get(format!("{api}{path}?key=the-gateway-secret&id=1&from=P1&text=hello")).await;
         assert_eq!(told.unwrap().status(), 200);
         let until = Instant::now() + TIMEOUT;
         let other = loop {

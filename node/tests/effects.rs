@@ -51,7 +51,7 @@ value = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
 [[secret]]
 name = "provider"
-value = "ours"
+value = "the-gateway-secret"
 
 [[bot]]
 name = "echo"
@@ -158,7 +158,7 @@ impl World {
     async fn write(&self, customer: &str, numbers: Range<u32>) {
         let node = self.nodes.cluster.api_url(self.alive[0]).unwrap();
         for text in texts(customer, numbers) {
-            let url = format!("{node}/v1/channels/{TENANT}/texts?key=ours&id={text}&from={customer}&text={text}");
+            let url = format!("{node}/v1/channels/{TENANT}/texts?key=the-gateway-secret&id={text}&from={customer}&text={text}");
             let is_accepted = async || self.nodes.http.get(&url).send().await.unwrap().status().is_success();
             self.wait(&text, is_accepted).await;
         }

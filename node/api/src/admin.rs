@@ -15,6 +15,7 @@ pub mod policy;
 pub mod policy_edit;
 pub mod queues;
 pub mod reports;
+mod resource_checks;
 pub mod resources;
 pub mod rule_tester;
 pub mod rules;

@@ -35,7 +35,7 @@ impl Feature for AutomationFeature {
         vec![
             Arc::new(BotSink::new(state.clone())),
             Arc::new(AssistantSink {
-                core: state.backend.clone(),
+                state: state.clone(),
             }),
         ]
     }

@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use engine::executor::{CommandExecutor, list_resources};
-use engine::{counters, query};
+use engine::{AppState, counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use policy::resources::{Assistant, LlmProvider, RedactionRule, Redactor, Resource, Secret, id_of};
@@ -23,7 +23,8 @@ use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
 use routing::resources::{ResourceId, ResourceVersion};
 use runtime::clock::now_ms;
-use runtime::http_client::{client, read_limited, short};
+use runtime::egress::{Egress, EgressError};
+use runtime::http_client::read_limited;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,7 @@ struct DailyUsage {
 /// A language model client that applies the settings and budget of a tenant's `assistant` resource.
 pub(crate) struct LlmClient<'a> {
     core: &'a dyn CommandExecutor,
+    egress: &'a Egress,
     tenant: TenantId,
     id: ResourceId,
     version: u64,
@@ -136,9 +138,10 @@ pub(crate) fn language_name(code: &str) -> String {
 }
 
 impl<'a> LlmClient<'a> {
-    pub(crate) fn of(core: &'a dyn CommandExecutor, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
+    pub(crate) fn of(state: &'a AppState, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
         Some(Self {
-            core,
+            core: &*state.backend,
+            egress: &state.egress,
             tenant,
             id: said.resource.clone(),
             version: said.version,
@@ -146,9 +149,9 @@ impl<'a> LlmClient<'a> {
         })
     }
 
-    pub(crate) async fn find(core: &'a dyn CommandExecutor, tenant: TenantId) -> Result<Option<Self>, Problem> {
-        let all = list_resources(core, tenant, Assistant::KIND).await?;
-        Ok(all.first().and_then(|first| Self::of(core, tenant, first)))
+    pub(crate) async fn find(state: &'a AppState, tenant: TenantId) -> Result<Option<Self>, Problem> {
+        let all = list_resources(&*state.backend, tenant, Assistant::KIND).await?;
+        Ok(all.first().and_then(|first| Self::of(state, tenant, first)))
     }
 
     async fn resource<T: Resource>(&self, name: Option<&String>) -> Result<Option<T>, Problem> {
@@ -252,7 +255,7 @@ impl<'a> LlmClient<'a> {
             let named = json!({ "name": "labels", "strict": true, "schema": schema });
             body["response_format"] = json!({ "type": "json_schema", "json_schema": named });
         }
-        let said = call(&model, key, &body).await;
+        let said = call(self.egress, &model, key, &body).await;
         metrics::model_call(if said.is_ok() { "answered" } else { "failed" });
         said.map_err(llm_unavailable)
     }
@@ -282,15 +285,16 @@ impl<'a> LlmClient<'a> {
     }
 }
 
-async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Completion, String> {
-    let mut request = client()?.post(model.endpoint("chat/completions")).json(body);
+async fn call(egress: &Egress, model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Completion, String> {
+    let request = egress.request(Method::POST, &model.endpoint("chat/completions"));
+    let mut request = request.map_err(|error| error.to_string())?.json(body);
     if let Some(key) = key {
         request = request.bearer_auth(key.value);
     }
     let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;
     let answer = answer.map_err(|error| match error.is_timeout() {
         true => format!("no response within {} ms", model.timeout_ms),
-        false => short(&error),
+        false => EgressError::from(error).to_string(),
     })?;
     // Do not report the response body, because some providers echo part of the API key.
     if !answer.status().is_success() {

@@ -176,7 +176,7 @@ pub async fn suggest(
     // Without a source article, the model would invent an answer.
     if text.is_some()
         && !articles_only
-        && let Some(helper) = LlmClient::find(core, tenant)
+        && let Some(helper) = LlmClient::find(&state, tenant)
             .await?
             .filter(|helper| helper.settings.suggestions)
     {
@@ -236,7 +236,7 @@ pub struct Translation {
 impl TranslationRequest {
     pub(super) async fn ask(self, state: &AppState, tenant: TenantId) -> Reply<Translation> {
         let Self { text, target_language } = self;
-        let helper = LlmClient::find(&*state.backend, tenant)
+        let helper = LlmClient::find(state, tenant)
             .await?
             .filter(|helper| helper.settings.translation);
         let right = "translation is not enabled; set `translation = true` in the tenant's `assistant` resource";

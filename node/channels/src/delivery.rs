@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use engine::AppState;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
 use policy::resources::{ChannelAccount, Resource, Secret};
@@ -18,6 +19,8 @@ use crate::outbound::ChannelSender;
 /// The event consumer that sends outbound messages to messaging providers. It reads the tenant's event feed separately
 /// for each channel account.
 pub struct OutboundChannels {
+    /// The node's shared services.
+    pub state: AppState,
     /// The per-tenant cache of event feed pages, shared with webhook delivery.
     pub pages: Arc<PerTenant<FeedCache>>,
 }
@@ -44,7 +47,7 @@ impl Sink for OutboundChannels {
             return Ok(());
         };
         let destination = AccountDestination {
-            sender: Arc::new(ChannelSender::new(leader, pages.clone(), tenant, name, account)?),
+            sender: Arc::new(ChannelSender::new(self.state.clone(), leader, pages.clone(), tenant, name, account)?),
             effects: subscription.effects.clone(),
         };
         deliver(subscription, &pages, &destination).await

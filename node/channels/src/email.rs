@@ -1,8 +1,10 @@
 //! The `email` driver: parses inbound email, and sends replies by SMTP.
 
+mod connection;
 pub mod imap;
 pub mod inbound;
 pub mod lmtp;
+mod smtp;
 #[cfg(test)]
 mod tests;
 
@@ -19,13 +21,14 @@ use lettre::message::dkim::{
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use lettre::{Address, Message};
 use mail_parser::{Addr, MessageParser, MimeHeaders};
 use policy::resources::EmailService;
 use protocol::attribute::{Attribute, Attributes};
 use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::ids::{ConversationId, Seq};
 
+use self::smtp::SmtpClient;
 use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
 use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
@@ -341,7 +344,7 @@ impl ChannelConfig for EmailService {
 
 /// The SMTP client of one mailbox.
 struct EmailChannel {
-    smtp: AsyncSmtpTransport<Tokio1Executor>,
+    smtp: SmtpClient,
     address: String,
     name: String,
     dkim: Option<DkimConfig>,
@@ -351,20 +354,8 @@ impl EmailChannel {
     /// Creates the SMTP client. Fails if the SMTP URL or the DKIM key is malformed.
     fn new(config: &EmailService, account: &Account) -> anyhow::Result<Self> {
         let secret = |name: &String| account.secrets.get(name).cloned().unwrap_or_default();
-        // Use STARTTLS unless the server is on the loopback interface.
-        let is_near = ["//127.", "//localhost", "//[::1]"]
-            .iter()
-            .any(|near| config.smtp.contains(near));
-        let url = match config.smtp.starts_with("smtp://") && !is_near && !config.smtp.contains('?') {
-            // Require TLS when authenticating. Otherwise an attacker could strip STARTTLS and read the password.
-            true if config.user.is_some() && config.password.is_some() => format!("{}?tls=required", config.smtp),
-            true => format!("{}?tls=opportunistic", config.smtp),
-            false => config.smtp.clone(),
-        };
-        let mut smtp = AsyncSmtpTransport::<Tokio1Executor>::from_url(&url)?;
-        if let (Some(user), Some(password)) = (&config.user, &config.password) {
-            smtp = smtp.credentials(Credentials::new(user.clone(), secret(password)));
-        }
+        let credentials = config.user.as_ref().zip(config.password.as_ref());
+        let credentials = credentials.map(|(user, password)| Credentials::new(user.clone(), secret(password)));
         let dkim = config.dkim.as_ref().map(|dkim| {
             let key = secret(&dkim.secret);
             let how = match key.contains("RSA PRIVATE KEY") {
@@ -388,7 +379,7 @@ impl EmailChannel {
             ))
         });
         Ok(Self {
-            smtp: smtp.build(),
+            smtp: SmtpClient::new(&account.egress, &config.smtp, credentials)?,
             address: config.address.to_lowercase(),
             name: config.name.clone(),
             dkim: dkim.transpose()?,
@@ -489,18 +480,7 @@ impl Channel for EmailChannel {
             Ok(mail) => mail,
             Err(why) => return SendResult::Rejected(why),
         };
-        // Test the connection first. A failure here is safe to retry, whereas a later one may follow a successful send.
-        match self.smtp.test_connection().await {
-            Ok(true) => {}
-            Ok(false) => return SendResult::Retry("the SMTP server is not responding".to_owned(), 0),
-            Err(error) => return SendResult::Retry(error.to_string(), 0),
-        }
-        match self.smtp.send(mail).await {
-            Ok(_) => SendResult::Accepted(None),
-            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
-            Err(error) if error.is_transient() => SendResult::Retry(error.to_string(), 0),
-            Err(error) => SendResult::Unknown(error.to_string()),
-        }
+        self.smtp.send(&mail).await
     }
 }
 

@@ -53,6 +53,7 @@ impl Feature for ChannelsFeature {
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![Arc::new(OutboundChannels {
+            state: state.clone(),
             pages: state.extension::<FeedCaches>().clone(),
         })]
     }

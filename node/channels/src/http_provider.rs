@@ -1,6 +1,7 @@
 //! The `http` channel driver, a generic adapter for messaging providers and SMS gateways. The CEL expressions in an
 //! [`HttpService`] define how to parse the provider's webhooks and call its API.
 
+mod freshness;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +16,11 @@ use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
 use policy::mapping::Mapping;
 use policy::resources::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
-use reqwest::{Url, header};
-use runtime::http_client::{Request, RequestError, client, expression, read_limited, short};
+use protocol::token::unix_now_s;
+use protocol::weak_secret::check_inbound_secret;
+use reqwest::{Method, Url, header};
+use runtime::egress::{Egress, EgressError};
+use runtime::http_client::{Request, expression, read_limited};
 use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
@@ -24,6 +28,7 @@ use subtle::ConstantTimeEq;
 use text::phone::{self, Country};
 use tokio::time::{Instant, sleep_until};
 
+use self::freshness::Freshness;
 use crate::Account;
 use crate::channel::{
     AddressKind, Capabilities, Channel, ChannelConfig, DeliveryReceipt, DeliveryStatus, RemoteFile, SendResult,
@@ -107,7 +112,9 @@ struct HttpChannel {
     pace: Option<(Duration, Mutex<Instant>)>,
     allowed_file_hosts: Vec<String>,
     secrets: Value,
+    egress: Egress,
     signature: Signature,
+    freshness: Freshness,
     before: Option<Mapping>,
     hello: Option<Mapping>,
     receives: InboundMapping,
@@ -166,7 +173,9 @@ impl HttpChannel {
             idempotent: send.idempotent,
             allowed_file_hosts: receive.allowed_file_hosts.clone(),
             secrets: Value::Object(secrets.iter().map(known).collect()),
+            egress: account.egress.clone(),
             signature: signature.clone(),
+            freshness: Freshness::new(signature)?,
             before: some(&signature.signed_prefix, &CALL)?,
             hello: some(verification, &CALL)?,
             receives: InboundMapping {
@@ -212,7 +221,7 @@ impl HttpChannel {
         let secret = self.secrets[secret].as_str().unwrap_or_default();
         let Some(given) = given
             .and_then(|given| given.strip_prefix(prefix.as_str()))
-            .filter(|_| !secret.is_empty())
+            .filter(|_| check_inbound_secret(secret).is_ok())
         else {
             return false;
         };
@@ -293,12 +302,13 @@ impl HttpChannel {
         let nothing = Value::Null;
         let over = ["to", "text", "choices", "key", "part", "file"].map(|name| (name, &nothing));
         let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+        let request = self.egress.request(Method::GET, url.as_str());
         let answer = self
             .request
-            .with_headers(client()?.get(url), &over)
+            .with_headers(request.map_err(|error| error.to_string())?, &over)
             .send()
             .await
-            .map_err(|error| short(&error))?;
+            .map_err(|error| EgressError::from(error).to_string())?;
         if !answer.status().is_success() {
             return Err(answer.status().to_string());
         }
@@ -339,6 +349,10 @@ impl Channel for HttpChannel {
             });
         }
         if !self.is_signed(call, &over) {
+            return Err(WebhookError::BadSignature);
+        }
+        if !self.freshness.accepts(&over, unix_now_s()) {
+            tracing::info!("a signed webhook request has an old, future or unreadable timestamp");
             return Err(WebhookError::BadSignature);
         }
         let receives = &self.receives;
@@ -391,13 +405,13 @@ impl Channel for HttpChannel {
         let values = Self::send_variables(message);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
         over.push(("secrets", &self.secrets));
-        let answer = match self.request.call(&over).await {
+        let answer = match self.request.call(&self.egress, &over).await {
             Ok(answer) => answer,
-            Err(RequestError::Invalid(why)) => return SendResult::Rejected(why),
+            Err(error @ (EgressError::Refused(_) | EgressError::Invalid(_))) => return SendResult::Rejected(error.to_string()),
             // The request was never sent, so a retry is safe.
-            Err(RequestError::NotSent(why)) => return SendResult::Retry(why, 0),
-            Err(RequestError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
-            Err(RequestError::NoResponse(why)) => return SendResult::Unknown(why),
+            Err(EgressError::Unreachable(why)) => return SendResult::Retry(why, 0),
+            Err(EgressError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
+            Err(EgressError::NoResponse(why)) => return SendResult::Unknown(why),
         };
         let key = json!(message.idempotency_key());
         let over = [("answer", &answer.said), ("key", &key)];

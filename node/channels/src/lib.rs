@@ -64,6 +64,7 @@ use routing::ids::{Channel, ConversationId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
 use routing::settings::Classification;
 use runtime::cache::ResourceCache;
+use runtime::egress::Egress;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -354,6 +355,8 @@ pub struct Account {
     pub settings: ChannelAccount,
     /// The values of the secrets, by resource name.
     pub secrets: BTreeMap<String, String>,
+    /// The client through which a driver must reach every address in the account's settings.
+    pub egress: Egress,
 }
 
 impl Account {
@@ -362,6 +365,7 @@ impl Account {
     /// # Errors
     /// Returns the first error that `find` returns.
     pub fn read<E>(
+        egress: &Egress,
         name: &str,
         settings: ChannelAccount,
         mut find: impl FnMut(&str) -> Result<Option<Secret>, E>,
@@ -376,6 +380,7 @@ impl Account {
             name: name.to_owned(),
             settings,
             secrets,
+            egress: egress.clone(),
         })
     }
 

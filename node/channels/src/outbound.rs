@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::shards::Lane;
+use engine::AppState;
 use engine::actors::leader_context::LeaderContext;
 use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
 use parking_lot::Mutex;
@@ -16,9 +17,7 @@ use routing::channels::{AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
 use routing::ids::{Seq, TenantId};
-use routing::limits::FILE_MAX_BYTES;
 use routing::state::Tenant;
-use runtime::http_client::{client, read_limited, short};
 use runtime::metrics;
 use serde::Deserialize;
 use webhooks::pages::FeedCache;
@@ -45,6 +44,7 @@ const FALLBACK_SENDER_NAME: &str = "Customer";
 
 /// A sender that delivers the outbound messages of one channel account and records the results.
 pub struct ChannelSender {
+    state: AppState,
     leader: Arc<LeaderContext>,
     pages: Arc<FeedCache>,
     tenant: TenantId,
@@ -70,13 +70,14 @@ impl ChannelSender {
     /// # Errors
     /// Returns an error if the account's secrets or the tenant's other accounts cannot be read.
     pub(crate) fn new(
+        state: AppState,
         leader: Arc<LeaderContext>,
         pages: Arc<FeedCache>,
         tenant: TenantId,
         name: &str,
         said: ChannelAccount,
     ) -> anyhow::Result<Self> {
-        let account = Account::read(name, said, |secret| pages.resource::<Secret>(secret))?;
+        let account = Account::read(&state.egress, name, said, |secret| pages.resource::<Secret>(secret))?;
         let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
             format!("the channel account `{name}` is misconfigured: {why}")
@@ -100,6 +101,7 @@ impl ChannelSender {
             }
         }
         Ok(Self {
+            state,
             leader,
             pages,
             tenant,
@@ -419,17 +421,13 @@ impl ChannelSender {
         message.push_subscription = view.features.push_subscription.clone();
     }
 
-    /// Reads an attachment's content from the shard's storage, or downloads it if it is kept in an object store.
+    /// Reads an attachment's content from the shard's storage, or from the object store.
     async fn file_content(&self, file: &OutboundFile) -> Result<Vec<u8>, String> {
         if let Ok(Some(content)) = self.pages.file(file.file) {
             return Ok(content);
         }
-        let response = client()?.get(self.file_url(file)?).send().await;
-        let response = response.map_err(|error| short(&error))?;
-        if !response.status().is_success() {
-            return Err(response.status().to_string());
-        }
-        read_limited(response, FILE_MAX_BYTES as usize).await
+        let content = files::routes::read_content(&self.state, self.tenant, file.file).await;
+        content.map_err(|problem| problem.detail)
     }
 
     /// Returns a signed URL from which a provider or a customer can download a file.

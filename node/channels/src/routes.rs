@@ -94,7 +94,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
     let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
-    let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
+    let account = Account::read(&state.egress, name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
     // The caller is not authenticated yet, so the reason is only logged.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
         tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are rejected");
@@ -125,7 +125,7 @@ async fn process_payload(
         Err(WebhookError::Unsupported) => return Err(unknown_channel(&name)),
         Err(WebhookError::BadSignature) => {
             metrics::auth_failure("channel");
-            let detail = "the webhook request does not have a valid signature from the channel's provider";
+            let detail = "the webhook request does not have a valid, recent signature from the channel's provider";
             tracing::info!(%tenant, channel = name, detail, "rejected a provider's webhook request");
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
         }

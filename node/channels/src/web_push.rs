@@ -10,9 +10,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use policy::resources::PushService;
 use protocol::token::unix_now_s;
-use reqwest::Url;
+use reqwest::{Method, RequestBuilder, Url};
 use routing::features::PushSubscription;
-use runtime::http_client::{client, short};
+use runtime::egress::{Egress, EgressError};
 use serde::Serialize;
 use serde_json::json;
 use web_push_native::p256::elliptic_curve::sec1::ToEncodedPoint;
@@ -51,6 +51,7 @@ struct WebPushChannel {
     key: EncodingKey,
     public: String,
     config: PushService,
+    egress: Egress,
 }
 
 #[derive(Serialize)]
@@ -88,6 +89,7 @@ impl WebPushChannel {
             key: EncodingKey::from_ec_der(der.as_bytes()),
             public: public_key(private)?,
             config: config.clone(),
+            egress: account.egress.clone(),
         })
     }
 
@@ -103,7 +105,7 @@ impl WebPushChannel {
         is_plain && self.config.allowed_endpoints.iter().any(is)
     }
 
-    fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
+    fn request(&self, to: &PushSubscription, said: &str) -> Result<RequestBuilder, String> {
         let wrong = |_| "the customer's push subscription is invalid".to_owned();
         let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
         let theirs = PublicKey::from_sec1_bytes(&decoded(&to.p256dh).map_err(wrong)?);
@@ -129,13 +131,13 @@ impl WebPushChannel {
             sub: &self.config.contact,
         };
         let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
-        let mut request = reqwest::Request::try_from(request).map_err(|error| short(&error))?;
-        let value = format!("vapid t={signed}, k={}", self.public);
-        let value = value
-            .parse()
-            .map_err(|_| "failed to build the VAPID authorization header")?;
-        request.headers_mut().insert(reqwest::header::AUTHORIZATION, value);
-        Ok(request)
+        let (parts, body) = request.into_parts();
+        let request = self.egress.request(Method::POST, url.as_str());
+        Ok(request
+            .map_err(|error| error.to_string())?
+            .headers(parts.headers)
+            .header(reqwest::header::AUTHORIZATION, format!("vapid t={signed}, k={}", self.public))
+            .body(body))
     }
 }
 
@@ -176,14 +178,11 @@ impl Channel for WebPushChannel {
             Ok(request) => request,
             Err(why) => return SendResult::AddressGone(why),
         };
-        let http = match client() {
-            Ok(http) => http,
-            Err(why) => return SendResult::Retry(why, 0),
-        };
-        let answer = match http.execute(request).await {
+        let answer = match request.send().await.map_err(EgressError::from) {
             Ok(answer) => answer,
+            Err(error) if error.is_permanent() => return SendResult::AddressGone(error.to_string()),
             // A retry is safe, because the browser replaces a notification that has the same tag.
-            Err(error) => return SendResult::Retry(short(&error), 0),
+            Err(error) => return SendResult::Retry(error.to_string(), 0),
         };
         match answer.status().as_u16() {
             200..300 => SendResult::Accepted(None),
@@ -218,6 +217,7 @@ mod tests {
             name: "push".to_owned(),
             settings: account,
             secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),
+            egress: Egress::default(),
         };
         let pusher = WebPushChannel::new(account.settings.push.as_ref().unwrap(), &account).unwrap();
         assert_eq!(pusher.public, public_key(&private).unwrap());

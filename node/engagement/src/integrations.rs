@@ -16,7 +16,8 @@ use routing::command::Value as AttributeValue;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, TenantId};
 use runtime::cache::ResourceCache;
-use runtime::http_client::{HttpResponse, Request, RequestError, expression};
+use runtime::egress::Egress;
+use runtime::http_client::{HttpResponse, Request, expression};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -58,6 +59,7 @@ pub struct IntegrationClient {
     cards: Mapping,
     notes: Option<(Request, Option<Mapping>)>,
     permits: Arc<Semaphore>,
+    egress: Egress,
 }
 
 /// A record from an external system, such as an order, that is shown next to a conversation.
@@ -102,7 +104,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
         .secrets
         .iter()
         .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
-    let system = IntegrationClient::new(name, &said, Value::Object(secrets.collect()));
+    let system = IntegrationClient::new(&state.egress, name, &said, Value::Object(secrets.collect()));
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
@@ -167,7 +169,7 @@ pub(crate) async fn customer(
 }
 
 impl IntegrationClient {
-    fn new(name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
+    fn new(egress: &Egress, name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
             let request = Request::new(
@@ -191,6 +193,7 @@ impl IntegrationClient {
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
             permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
+            egress: egress.clone(),
         })
     }
 
@@ -208,8 +211,8 @@ impl IntegrationClient {
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(self.away("too many earlier requests are still in flight"));
         };
-        let answer = request.call(over).await;
-        let answer = answer.map_err(|why: RequestError| self.away(&why.why()))?;
+        let answer = request.call(&self.egress, over).await;
+        let answer = answer.map_err(|error| self.away(&error.to_string()))?;
         match answer.status {
             200..300 => Ok(answer),
             _ => Err(self.away(&answer.brief())),

@@ -12,7 +12,7 @@ use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachi
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use protocol::login::Login;
-use protocol::token::TenantKey;
+use protocol::token::{TenantKey, reserved_key};
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
 use runtime::encryption::WrappedKey;
@@ -99,6 +99,7 @@ pub enum MetadataCommand {
         shards: u32,
     },
     /// Adds or replaces a token key. Rejected if the tenant is unknown or another tenant has a key with this ID.
+    /// A key with a reserved ID is never replaced, so the first write wins.
     PutKey {
         /// The tenant that owns the key.
         tenant: TenantId,
@@ -360,12 +361,16 @@ impl ClusterMetadata {
         if !self.tenants.contains_key(&tenant) {
             return MetadataReply::Refused(Rejection::UnknownTenant);
         }
-        if self.keys.get(&key.kid).is_some_and(|(owner, _)| *owner != tenant) {
+        let reserved_for = reserved_key(&key.kid).map(|(_, owner)| owner);
+        let is_foreign = reserved_for.is_some_and(|owner| owner.parse::<TenantId>().ok() != Some(tenant));
+        if is_foreign || self.keys.get(&key.kid).is_some_and(|(owner, _)| *owner != tenant) {
             return MetadataReply::Refused(Rejection::AlreadyExists {
                 what: format!("key `{}`", key.kid),
             });
         }
-        self.keys.insert(key.kid.clone(), (tenant, key));
+        if reserved_for.is_none() || !self.keys.contains_key(&key.kid) {
+            self.keys.insert(key.kid.clone(), (tenant, key));
+        }
         MetadataReply::Done
     }
 }

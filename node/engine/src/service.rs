@@ -237,8 +237,8 @@ impl AppState {
 
     /// Returns the tenant's signing key with the ID `kid`, creating it on first use.
     ///
-    /// If two nodes create the key concurrently, the last write wins. Values signed with the overwritten key fail
-    /// verification and must be requested again.
+    /// `kid` must be reserved, as in `files.ten_…`, so that no tenant can define it. If two nodes create the key
+    /// concurrently, both return the first one.
     ///
     /// # Errors
     /// Returns an error if a new key cannot be stored in the cluster metadata.

@@ -516,6 +516,28 @@ pub async fn ensure_link_key(state: &AppState, tenant: TenantId) -> Result<(), P
     state.signing_key(tenant, link_key(tenant)).await.map(drop)
 }
 
+/// Returns the content of a complete file, without checking access.
+///
+/// # Errors
+///
+/// Returns an error if the file does not exist, or if the cluster or the object store is unavailable.
+pub async fn read_content(state: &AppState, tenant: TenantId, file: FileId) -> Result<Vec<u8>, Problem> {
+    let FileState::Whole(head) = find(state, tenant, file).await? else {
+        return Err(unknown());
+    };
+    let range = (0, head.bytes);
+    let stored = match head.elsewhere {
+        true => Some(open(state, tenant, &head, range).await?),
+        false => None,
+    };
+    let mut chunks = Box::pin(stream(state.clone(), tenant, file, stored, range));
+    let mut content = Vec::new();
+    while let Some(chunk) = chunks.next().await {
+        content.extend_from_slice(&chunk.map_err(|error| store_unavailable(&error.to_string()))?);
+    }
+    Ok(content)
+}
+
 /// Returns an absolute download URL for `file` that works without a token for `for_s` seconds.
 ///
 /// The URL points to the node with the ID `near` if possible, and otherwise to the first node that is not draining.

@@ -272,6 +272,9 @@ key_file = {private:?}
 [auth]
 admin_keys = [{{ name = "local", key = "{key}" }}]
 
+[egress]
+allow = ["127.0.0.0/8", "::1"]
+
 [log]
 filter = "{log}"
 {more}

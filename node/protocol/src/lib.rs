@@ -29,3 +29,4 @@ pub mod limits;
 pub mod login;
 pub mod status;
 pub mod token;
+pub mod weak_secret;

@@ -103,6 +103,12 @@ pub enum KeyError {
     /// The key ID is empty, is too long or contains an invalid character.
     #[error("the key ID (`kid`) must consist of 1 to {KID_MAX_BYTES} ASCII letters, digits, `-`, `_` or `.`")]
     KidInvalid,
+    /// The key ID is reserved for a key that the cluster generates. See [`reserved_key`].
+    #[error("key IDs that contain `.ten_` are reserved for keys that the cluster generates")]
+    KidReserved,
+    /// The HS256 secret was copied from a sample.
+    #[error("the secret is a placeholder; generate one with `openssl rand -hex 32`")]
+    SecretIsPlaceholder,
     /// The secret or key is longer than [`MATERIAL_MAX_BYTES`].
     #[error("the key material must be at most {MATERIAL_MAX_BYTES} bytes long")]
     MaterialTooLong,
@@ -120,19 +126,43 @@ pub enum KeyError {
     Signing(String),
 }
 
+/// Splits the ID of a key that the cluster generates, `PURPOSE.ten_…`, into its purpose and its tenant's ID. Returns
+/// `None` for the IDs that tenants may choose.
+pub fn reserved_key(kid: &str) -> Option<(&str, &str)> {
+    let dot = kid.find(".ten_")?;
+    Some((&kid[..dot], &kid[dot + 1..]))
+}
+
+/// Returns whether the key `kid` may sign bearer tokens with this role. A reserved key serves only its purpose.
+pub fn may_sign(kid: &str, role: Role) -> bool {
+    match reserved_key(kid) {
+        None => true,
+        Some(("widget", _)) => role == Role::Customer,
+        Some(("staff" | "session" | "login", _)) => role != Role::Customer,
+        Some(_) => false,
+    }
+}
+
 /// Validates a tenant's token verification key before it is stored.
 ///
 /// # Errors
-/// Fails if the key ID is invalid, or if the key material is too long or unsuitable for the algorithm.
+/// Fails if the key ID is invalid or reserved, or if the key material is too long or unsuitable for the algorithm.
 pub fn check_key(key: &TenantKey) -> Result<(), KeyError> {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if key.kid.is_empty() || key.kid.len() > KID_MAX_BYTES || !key.kid.chars().all(fits) {
         return Err(KeyError::KidInvalid);
     }
+    if reserved_key(&key.kid).is_some() {
+        return Err(KeyError::KidReserved);
+    }
     if key.material.len() > MATERIAL_MAX_BYTES {
         return Err(KeyError::MaterialTooLong);
     }
-    verifying_key(key).map(|_| ())
+    verifying_key(key)?;
+    if key.algorithm == KeyAlgorithm::Hs256 && crate::weak_secret::is_placeholder(&key.material) {
+        return Err(KeyError::SecretIsPlaceholder);
+    }
+    Ok(())
 }
 
 /// A secret or private key for signing tokens. Its `Debug` output is redacted.

@@ -25,7 +25,7 @@ use crate::metrics;
 /// The default timeout for a whole request, including the response body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for resolving a name, and for connecting. A request that fails at this stage was not sent.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why an outbound request or connection failed. The messages never contain a URL, which may include a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

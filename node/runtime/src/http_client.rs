@@ -1,20 +1,16 @@
-//! An HTTP client for calling external services. Each request is built from URL, header and body templates in a
-//! tenant's configuration.
+//! Requests to external services, built from URL, header and body templates in a tenant's configuration and sent
+//! through [`Egress`].
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
-use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use policy::mapping::Mapping;
 use policy::resources::RequestEncoding;
-use reqwest::{Client, RequestBuilder, Response, header, redirect};
+use reqwest::{Method, RequestBuilder, Response, header};
 use serde_json::{Value, json};
 
-/// The timeout for a whole request, including the response body.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for connecting. A request that fails at this stage was not sent and is safe to retry.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::egress::{Egress, EgressError};
+
 /// The maximum size of a response body, in bytes.
 const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// The characters to percent-encode in URLs: all except the unreserved ones (RFC 3986, section 2.3).
@@ -23,23 +19,6 @@ const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
 /// The longest `Retry-After` delay that is honored from an external service, in seconds.
 const RETRY_AFTER_MAX_S: u64 = 3_600;
-
-static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
-    let client = Client::builder()
-        .timeout(RESPONSE_TIMEOUT)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
-    // Following a redirect could leak credentials to another host.
-    client.redirect(redirect::Policy::none()).build()
-});
-
-/// Returns the shared HTTP client for external services. It has a 15-second timeout and does not follow redirects.
-///
-/// # Errors
-/// Returns a message if the client could not be initialized.
-pub fn client() -> Result<&'static Client, String> {
-    HTTP.as_ref().map_err(ToString::to_string)
-}
 
 /// The variables that an HTTP request template can refer to, as `(name, value)` pairs.
 pub type TemplateVars<'a> = [(&'a str, &'a Value)];
@@ -61,24 +40,6 @@ pub struct HttpResponse {
     pub retry_after_ms: u64,
     /// The response body, parsed as JSON if possible and otherwise as a string.
     pub said: Value,
-}
-
-/// Why a [`Request`] got no response.
-pub enum RequestError {
-    /// The request could not be built, because one of its expressions failed or gave an invalid value.
-    Invalid(String),
-    /// The request was not sent, so it is safe to retry.
-    NotSent(String),
-    /// No response was received. The service may still have processed the request.
-    NoResponse(String),
-}
-
-impl RequestError {
-    /// Returns the error message.
-    pub fn why(self) -> String {
-        let (Self::Invalid(why) | Self::NotSent(why) | Self::NoResponse(why)) = self;
-        why
-    }
 }
 
 /// Compiles the expression `text`, which may use the variables named in `over`.
@@ -157,26 +118,21 @@ impl Request {
     /// # Errors
     /// Fails if the request cannot be rendered or sent, or if no response arrives. An HTTP error status is returned as
     /// a normal response.
-    pub async fn call(&self, over: &TemplateVars<'_>) -> Result<HttpResponse, RequestError> {
+    pub async fn call(&self, egress: &Egress, over: &TemplateVars<'_>) -> Result<HttpResponse, EgressError> {
         let made = self.made(over);
-        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("failed to build the request: {why}")))?;
-        let http = client().map_err(RequestError::NotSent)?;
+        let (url, body) = made.map_err(|why| EgressError::Invalid(format!("failed to build the request: {why}")))?;
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             all.map(|(name, value)| (name.as_str(), text(value))).collect()
         };
         let request = match self.how {
-            _ if self.body.is_none() => http.get(url),
-            RequestEncoding::Query => http.get(url).query(&fields()),
-            RequestEncoding::Json => http.post(url).json(&body),
-            RequestEncoding::Form => http.post(url).form(&fields()),
+            _ if self.body.is_none() => egress.request(Method::GET, &url)?,
+            RequestEncoding::Query => egress.request(Method::GET, &url)?.query(&fields()),
+            RequestEncoding::Json => egress.request(Method::POST, &url)?.json(&body),
+            RequestEncoding::Form => egress.request(Method::POST, &url)?.form(&fields()),
         };
-        let answer = self.with_headers(request, over).send().await;
-        let answer = answer.map_err(|error| match error.is_connect() || error.is_builder() {
-            true => RequestError::NotSent(short(&error)),
-            false => RequestError::NoResponse(short(&error)),
-        })?;
+        let answer = self.with_headers(request, over).send().await?;
         let status = answer.status().as_u16();
         let retry_s = answer
             .headers()
@@ -233,26 +189,13 @@ fn for_address(value: &Value) -> Value {
 /// Returns a message if the body exceeds the limit or cannot be read completely.
 pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
-    while let Some(more) = answer.chunk().await.map_err(|error| short(&error))? {
+    while let Some(more) = answer.chunk().await.map_err(|error| EgressError::from(error).to_string())? {
         content.extend_from_slice(&more);
         if content.len() > most {
             return Err(format!("the HTTP response is larger than {most} bytes"));
         }
     }
     Ok(content)
-}
-
-/// Returns the message of an HTTP error's root cause. The outer errors are omitted because they contain the URL, which
-/// may include a token.
-pub fn short(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return format!("no response within {} s", RESPONSE_TIMEOUT.as_secs());
-    }
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

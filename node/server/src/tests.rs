@@ -21,6 +21,7 @@ mod resources;
 mod search;
 mod tags;
 mod unroutable;
+mod untrusted_tenants;
 
 use std::sync::{Arc, LazyLock};
 

@@ -47,6 +47,8 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
          # A single node has no peer traffic. Configure TLS certificates before adding nodes.\n\
          [tls]\ninsecure_plaintext = true\n\n\
          [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\n\
+         # Tenants can use only public addresses. Uncomment this to reach services on this machine.\n\
+         # [egress]\n# allow = [\"127.0.0.0/8\", \"::1\"]\n\n\
          [limits]\nconnections = 10000\n\n\
          [log]\nfilter = \"warn,openraft=error\"\n"
     );

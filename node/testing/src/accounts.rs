@@ -13,7 +13,7 @@ impl TestNode {
 
     /// Adds an HTTP channel account named `pigeon` to [`OWN_TENANT`]. The node must include the channels feature.
     pub async fn with_pigeons(&self) {
-        self.resource("secret", "key", json!({"value": "ours"})).await.ok();
+        self.resource("secret", "key", json!({"value": "the-gateway-secret"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
@@ -26,7 +26,7 @@ impl TestNode {
     /// Delivers an inbound message to the `pigeon` channel account and asserts that it is accepted. `id` is the
     /// provider's message ID.
     pub async fn writes(&self, id: u32, from: &str, text: &str) {
-        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
+        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=the-gateway-secret&id={id}&from={from}&text={text}");
         let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
         assert_eq!(got.status, 200, "{got:?}");
     }

@@ -1,7 +1,5 @@
 //! A channel driver for an imaginary provider. `docs/developers/adding-a-channel.md` shows this file.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use channels::Account;
 use channels::channel::Channel;
@@ -12,6 +10,8 @@ use channels::channel::WebhookPayload;
 use channels::channel::WebhookRequest;
 use channels::message::OutboundMessage;
 use channels::message::{ContentSupport, InboundMessage};
+use reqwest::Method;
+use runtime::egress::{Egress, EgressError};
 use serde::Deserialize;
 use serde_json::json;
 use subtle::ConstantTimeEq;
@@ -26,9 +26,8 @@ pub(crate) struct PigeonConfig {
 
 impl ChannelConfig for PigeonConfig {
     fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
-        let client = reqwest::Client::builder().timeout(Duration::from_secs(15)).build();
         Ok(Box::new(Pigeon {
-            client: client.map_err(|error| error.to_string())?,
+            egress: account.egress.clone(),
             url: self.url.clone(),
             max_chars: self.max_chars,
             token: account.secret("token")?.to_owned(),
@@ -45,7 +44,7 @@ impl ChannelConfig for PigeonConfig {
 }
 
 struct Pigeon {
-    client: reqwest::Client,
+    egress: Egress,
     url: String,
     max_chars: Option<usize>,
     token: String,
@@ -90,12 +89,17 @@ impl Channel for Pigeon {
 
     async fn send(&self, message: &OutboundMessage) -> SendResult {
         let body = json!({"token": self.token, "to": &*message.to.address, "text": message.text});
-        match self.client.post(&self.url).json(&body).send().await {
+        let response = match self.egress.request(Method::POST, &self.url) {
+            Ok(request) => request.json(&body).send().await.map_err(EgressError::from),
+            Err(error) => Err(error),
+        };
+        match response {
             Ok(response) if response.status().is_success() => SendResult::Accepted(None),
             Ok(response) if response.status().is_client_error() => SendResult::Rejected(response.status().to_string()),
             Ok(response) => SendResult::Unknown(response.status().to_string()),
-            Err(error) if error.is_connect() => SendResult::Retry(error.without_url().to_string(), 0),
-            Err(error) => SendResult::Unknown(error.without_url().to_string()),
+            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
+            Err(EgressError::Unreachable(reason)) => SendResult::Retry(reason, 0),
+            Err(error) => SendResult::Unknown(error.to_string()),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! bridge. No live audio passes through a node.
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::executor::list_resources;
@@ -17,7 +17,8 @@ use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId};
 use runtime::clock::now_ms;
-use runtime::http_client::{client, read_limited, short};
+use runtime::egress::EgressError;
+use runtime::http_client::read_limited;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -171,13 +172,14 @@ pub async fn softphone(
         .await?
         .ok_or_else(Problem::internal)?;
     let url = format!("{}/softphone", said.bridge_url.trim_end_matches('/'));
-    let request = client().map_err(away)?.post(url).bearer_auth(secret.value);
+    let request = state.egress.request(Method::POST, &url);
+    let request = request.map_err(|error| away(error.to_string()))?.bearer_auth(secret.value);
     let request = request.json(&DeskOffer {
         conversation,
         agent,
         sdp,
     });
-    let answer = request.send().await.map_err(|error| away(short(&error)))?;
+    let answer = request.send().await.map_err(|error| away(EgressError::from(error).to_string()))?;
     if !answer.status().is_success() {
         return Err(away(answer.status().to_string()));
     }

@@ -25,6 +25,7 @@ impl Feature for WebhooksFeature {
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![Arc::new(WebhookSink {
+            egress: state.egress.clone(),
             pages: state.extension::<FeedCaches>().clone(),
         })]
     }

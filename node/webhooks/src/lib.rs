@@ -60,6 +60,7 @@ use engine::feed::wants;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use policy::resources::{Resource, Secret, Webhook};
+use runtime::egress::Egress;
 use routing::command::Command;
 use routing::ids::Millis;
 use routing::resources::Checkpoint;
@@ -117,6 +118,8 @@ pub enum DeliveryOutcome {
     Unavailable(String, u64),
     /// The receiver asked for no further events (HTTP 410), so delivery stops.
     Gone,
+    /// The node may not connect to the receiver, so delivery stops. Contains the reason.
+    Refused(String),
 }
 
 impl DeliveryOutcome {
@@ -124,7 +127,7 @@ impl DeliveryOutcome {
     fn label(&self) -> &'static str {
         match self {
             Self::Delivered => "delivered",
-            Self::Rejected(_) => "rejected",
+            Self::Rejected(_) | Self::Refused(_) => "rejected",
             Self::Unavailable(..) => "unavailable",
             Self::Gone => "gone",
         }
@@ -159,6 +162,8 @@ pub trait Destination: Send + Sync {
 /// The event consumer that delivers a tenant's events to its webhooks. It reads the event feed directly instead of
 /// going through conversation actors, because some events belong to no conversation.
 pub struct WebhookSink {
+    /// The client that sends the requests.
+    pub egress: Egress,
     /// Each tenant's cache of recent events, which is shared with outbound messaging channels.
     pub pages: Arc<PerTenant<FeedCache>>,
 }
@@ -187,7 +192,7 @@ impl Sink for WebhookSink {
             secrets.extend(pages.resource::<Secret>(name)?);
         }
         let endpoint = WebhookDestination {
-            receiver: WebhookEndpoint::new(&webhook, &secrets)?,
+            receiver: WebhookEndpoint::new(&self.egress, &webhook, &secrets)?,
             types: webhook.types,
         };
         deliver(subscription, &pages, &endpoint).await

@@ -280,6 +280,7 @@ impl DeliveryQueue {
                 self.kept.down = Some(down);
                 self.schedule_retry(number, trouble, now_ms);
             }
+            DeliveryOutcome::Refused(reason) => self.stop(reason, now_ms),
             DeliveryOutcome::Gone => self.stop("the destination returned HTTP 410 Gone".to_owned(), now_ms),
         }
     }

@@ -1,13 +1,12 @@
 //! Signs and sends webhook requests according to Standard Webhooks 1.0.0 (<https://www.standardwebhooks.com>).
 
-use std::sync::LazyLock;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use policy::resources::{Secret, Webhook};
-use reqwest::{Client, RequestBuilder, StatusCode, Url, header, redirect};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, header};
 use runtime::clock::now_ms;
+use runtime::egress::{Egress, EgressError};
 use runtime::limits::WEBHOOK_RESPONSE_TIMEOUT;
 use sha2::Sha256;
 
@@ -15,30 +14,21 @@ use crate::{DeliveryOutcome, OutboundEvent};
 
 type SigningKey = Hmac<Sha256>;
 
-/// The HTTP client that all webhooks share, so that connections are reused.
-static HTTP_CLIENT: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
-    let client = Client::builder()
-        .timeout(WEBHOOK_RESPONSE_TIMEOUT)
-        .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
-    // Never follow redirects, which would send a signed event to another URL.
-    client.redirect(redirect::Policy::none()).build()
-});
-
 /// A webhook's URL and signing keys.
 pub(super) struct WebhookEndpoint {
-    http: &'static Client,
-    url: Url,
+    egress: Egress,
+    url: String,
     keys: Vec<SigningKey>,
 }
 
 impl WebhookEndpoint {
-    pub(super) fn new(webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
+    pub(super) fn new(egress: &Egress, webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
         let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
         // Fail instead of sending unsigned requests.
         let keys = keys.ok_or_else(|| anyhow::anyhow!("a webhook secret is not in the `whsec_…` format"))?;
         Ok(Self {
-            http: HTTP_CLIENT.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
-            url: webhook.url.parse()?,
+            egress: egress.clone(),
+            url: webhook.url.clone(),
             keys: keys
                 .iter()
                 .map(|bytes| SigningKey::new_from_slice(bytes))
@@ -47,10 +37,19 @@ impl WebhookEndpoint {
     }
 
     pub(super) async fn send(&self, event: &OutboundEvent) -> DeliveryOutcome {
+        match self.post(event).await {
+            Ok(response) => classify_response(response.status(), response.headers().get(header::RETRY_AFTER)),
+            Err(error) if error.is_permanent() => DeliveryOutcome::Refused(error.to_string()),
+            Err(error) => DeliveryOutcome::Unavailable(error.to_string(), 0),
+        }
+    }
+
+    async fn post(&self, event: &OutboundEvent) -> Result<Response, EgressError> {
         let at_s = now_ms() / 1_000;
         let request = self
-            .http
-            .post(self.url.clone())
+            .egress
+            .request(Method::POST, &self.url)?
+            .timeout(WEBHOOK_RESPONSE_TIMEOUT)
             .header(header::CONTENT_TYPE, "application/cloudevents+json; charset=utf-8")
             .header("webhook-id", &event.id)
             .header("webhook-timestamp", at_s)
@@ -59,10 +58,7 @@ impl WebhookEndpoint {
                 signatures(&self.keys, &event.id, at_s, &event.body),
             )
             .body(event.body.clone());
-        match request.send().await {
-            Ok(answer) => classify_response(answer.status(), answer.headers().get(header::RETRY_AFTER)),
-            Err(error) => DeliveryOutcome::Unavailable(root_cause(&error), 0),
-        }
+        Ok(request.send().await?)
     }
 }
 
@@ -105,18 +101,6 @@ fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValu
         | StatusCode::GATEWAY_TIMEOUT => DeliveryOutcome::Unavailable(status.to_string(), asked_ms),
         status => DeliveryOutcome::Rejected(status.to_string()),
     }
-}
-
-/// Returns the message of the innermost cause. The outer errors only repeat the URL.
-fn root_cause(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return format!("no response within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
-    }
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply};
-use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key};
+use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key, reserved_key};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -94,7 +94,7 @@ pub struct SigningKeyRequest {
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist. Returns `already_exists` if another tenant uses the key ID,
-/// `bad_id` if the key ID is malformed, and `invalid` if the key material is not valid for the algorithm.
+/// `bad_id` if the key ID is malformed or reserved, and `invalid` if the key material is not valid for the algorithm.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
@@ -110,7 +110,7 @@ pub async fn put(
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
-    if directory.keys.get(&kid).is_some_and(|(owner, _)| *owner != tenant) {
+    if reserved_key(&kid).is_none() && directory.keys.get(&kid).is_some_and(|(owner, _)| *owner != tenant) {
         return Err(Problem::new(
             StatusCode::CONFLICT,
             "already_exists",
@@ -127,7 +127,7 @@ pub async fn put(
         material,
     };
     check_key(&key).map_err(|error| match error {
-        KeyError::KidInvalid => Problem::bad_request("bad_id", error.to_string()),
+        KeyError::KidInvalid | KeyError::KidReserved => Problem::bad_request("bad_id", error.to_string()),
         _ => Problem::invalid("invalid", "/material", error.to_string()),
     })?;
     state.audit_change(&admin.within(tenant), "put_key", &key.kid).await?;

@@ -26,6 +26,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::resource_checks;
 use crate::policy_versions::author_name;
 
 /// Returns the admin routes that manage configuration resources.
@@ -327,6 +328,7 @@ async fn save(
     note: String,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
+    resource_checks::check(state, &identity, &changes).await?;
     let by = identity.principal();
     state
         .submit(&identity, key, Command::ChangeResources { changes, by, note })

@@ -15,7 +15,7 @@ use policy::language::{is_greeting, pick};
 use policy::resources::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
 use routing::features::FlowState;
 use routing::turn::{BotOutcome, MESSAGES_MAX};
-use runtime::http_client::{Request, RequestError, expression};
+use runtime::http_client::{Request, expression};
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -354,10 +354,10 @@ impl FlowRun<'_> {
             .collect();
         let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
         let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
-        let answer = timeout_at(self.deadline, request.call(&over)).await;
+        let answer = timeout_at(self.deadline, request.call(&self.state.egress, &over)).await;
         let answer = answer
             .map_err(|_| "the HTTP request timed out".to_owned())?
-            .map_err(RequestError::why)?;
+            .map_err(|error| error.to_string())?;
         match answer.status {
             200..300 => Ok(self.set(&call.set, &answer.said)?),
             status => Err(format!("the HTTP request returned status {status}").into()),

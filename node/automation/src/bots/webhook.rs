@@ -6,10 +6,12 @@ use std::time::Duration;
 use backon::{ExponentialBuilder, Retryable};
 use engine::{AppState, query};
 use policy::resources::{Bot, Flow, Secret};
+use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use routing::event::{ConversationView, Entry};
 use routing::turn::BotOutcome;
-use runtime::http_client::{client, read_limited, short};
+use runtime::egress::{Egress, EgressError};
+use runtime::http_client::read_limited;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -65,7 +67,7 @@ pub(super) async fn request_turn(
         "text": text, "messages": messages, "attributes": attributes, "trusted": trusted, "articles": articles,
     });
     let id = format!("{}-{}", view.conversation, view.last_seq);
-    let reply = match call(bot, secret.as_ref(), &id, &body.to_string()).await {
+    let reply = match call(&state.egress, bot, secret.as_ref(), &id, &body.to_string()).await {
         Ok(reply) => reply,
         Err(why) => return Ok(Err(why)),
     };
@@ -113,14 +115,24 @@ enum BotCallError {
     Permanent(String),
 }
 
+impl From<EgressError> for BotCallError {
+    fn from(error: EgressError) -> Self {
+        if error.is_permanent() {
+            Self::Permanent(error.to_string())
+        } else {
+            Self::Transient(error.to_string())
+        }
+    }
+}
+
 /// Calls the bot's webhook, retrying transient failures until the bot's timeout expires. The retries hide a brief
 /// restart of the bot's server from customers.
-async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
+async fn call(egress: &Egress, bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
     let mut why = "the request timed out".to_owned();
     let backoff = ExponentialBuilder::new()
         .with_min_delay(INITIAL_BACKOFF)
         .without_max_times();
-    let attempt = || call_once(bot, secret, id, body);
+    let attempt = || call_once(egress, bot, secret, id, body);
     let retries = attempt
         .retry(backoff)
         .when(|failure| !matches!(failure, BotCallError::Permanent(_)))
@@ -137,10 +149,9 @@ async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Resul
     }
 }
 
-async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, BotCallError> {
-    let request = client()
-        .map_err(BotCallError::Permanent)?
-        .post(bot.url.as_deref().unwrap_or_default())
+async fn call_once(egress: &Egress, bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, BotCallError> {
+    let request = egress
+        .request(Method::POST, bot.url.as_deref().unwrap_or_default())?
         // Overrides the client's own timeout, which may be shorter.
         .timeout(Duration::from_millis(bot.timeout_ms))
         .header(CONTENT_TYPE, "application/json");
@@ -150,7 +161,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
     })?;
     let response = request.send().await.map_err(|error| match error.is_timeout() {
         true => BotCallError::TimedOut,
-        false => BotCallError::Transient(short(&error)),
+        false => BotCallError::from(EgressError::from(error)),
     })?;
     let status = response.status();
     if status.is_server_error() || status == 429 {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engine::executor::CommandExecutor;
+use engine::AppState;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
 use engine::service::commands::{ContinueTarget, Start};
@@ -223,12 +223,12 @@ pub(crate) struct LlmLabeler;
 impl Labeler for LlmLabeler {
     async fn label(
         &self,
-        core: &dyn CommandExecutor,
+        state: &AppState,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
     ) -> Result<(), Problem> {
-        match LlmClient::of(core, tenant, assistant) {
+        match LlmClient::of(state, tenant, assistant) {
             Some(helper) => helper.label(start).await,
             None => Ok(()),
         }
@@ -236,13 +236,13 @@ impl Labeler for LlmLabeler {
 
     fn escalate(
         &self,
-        core: &dyn CommandExecutor,
+        state: &AppState,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
         classification: &mut Classification,
     ) {
-        if let Some(helper) = LlmClient::of(core, tenant, assistant) {
+        if let Some(helper) = LlmClient::of(state, tenant, assistant) {
             helper.escalate_priority(start, classification);
         }
     }

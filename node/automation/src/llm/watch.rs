@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
 use engine::executor::CommandExecutor;
-use engine::{counters, query};
+use engine::{AppState, counters, query};
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};
 use routing::command::{Author, Command, Value};
@@ -56,7 +56,7 @@ struct PendingWork {
 /// The event consumer that uses a language model to summarize and tag conversations and to analyze their sentiment.
 /// Each conversation's model calls run in its actor (the task that serializes its work).
 pub(crate) struct AssistantSink {
-    pub core: Arc<dyn CommandExecutor>,
+    pub state: AppState,
 }
 
 #[async_trait]
@@ -78,8 +78,8 @@ impl Sink for AssistantSink {
 
 impl AssistantSink {
     async fn follow(&self, subscription: &mut Subscription) -> Result<(), Problem> {
-        let (core, tenant, id) = (&*self.core, subscription.tenant, subscription.resource.clone());
-        let helper = LlmClient::find(core, tenant).await?;
+        let (core, tenant, id) = (&*self.state.backend, subscription.tenant, subscription.resource.clone());
+        let helper = LlmClient::find(&self.state, tenant).await?;
         let helper = helper.filter(|helper| {
             helper.id == id && (helper.reviews() || helper.settings.negative_sentiment_priority.is_some())
         });
@@ -135,16 +135,17 @@ impl AssistantSink {
         let (tenant, version) = (helper.tenant, helper.version);
         for _ in 0..SUBMISSIONS_MAX {
             let owned = (
-                self.core.clone(),
+                self.state.clone(),
                 helper.id.clone(),
                 helper.settings.clone(),
                 due.clone(),
             );
             let call = move || {
-                let (core, id, set, due) = owned.clone();
+                let (state, id, set, due) = owned.clone();
                 async move {
                     let helper = LlmClient {
-                        core: &*core,
+                        core: &*state.backend,
+                        egress: &state.egress,
                         tenant,
                         id,
                         version,

@@ -3,7 +3,6 @@
 //! An email is marked as read after it has been committed.
 
 use std::collections::HashMap;
-use std::fmt::Debug;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +13,12 @@ use engine::{AppState, Engine};
 use futures::{FutureExt, TryStreamExt};
 use mail_parser::DateTime;
 use policy::resources::{ChannelAccount, Resource, Secret};
+use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::limits::MAIL_MAX_BYTES;
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsConnector;
 
+use super::connection::MailConnection;
 use super::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
 use super::{header_of, split_plus_address};
 
@@ -30,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The time limit for one poll of a mailbox. The next poll fetches any remaining email.
 const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 const FETCH_BATCH_SIZE: usize = 50;
+/// The maximum number of bytes read in one poll. A poll fetches no further email once it has [`MAIL_MAX_BYTES`].
+const POLL_MAX_BYTES: usize = 3 * MAIL_MAX_BYTES;
 /// The approximate maximum age of unread email to import, in seconds.
 const AGE_MAX_S: u64 = 7 * 24 * 3_600;
 /// The headers that may contain the recipient's address.
@@ -38,7 +36,7 @@ const RECIPIENT_HEADERS: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc
 /// Polls IMAP mailboxes for new email forever, pausing 10 seconds between rounds. A tenant's mailboxes are polled only
 /// by the leader of its shard.
 pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
-    let mut troubles: HashMap<String, String> = HashMap::new();
+    let mut troubles: HashMap<(TenantId, String), String> = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
         // Most clusters have no channel accounts, so avoid querying every tenant.
@@ -52,8 +50,8 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
             let mut shards = status.shards.iter();
             shards.any(|known| Some(known.shard) == shard && known.leader == Some(status.node))
         };
-        let all = boxes.all(&state).await.unwrap_or_default();
-        let ours = all.iter().filter(|(_, one)| one.settings.imap.is_some() && leads(one));
+        let all = boxes.polled(&state).await;
+        let ours = all.iter().filter(|(_, one)| leads(one));
         let visits = ours.map(async |(address, one)| {
             // A panic caused by one email must not stop the polling of other mailboxes.
             let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, poll_mailbox(&state, address, one))).catch_unwind();
@@ -65,19 +63,20 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
                 )),
                 Err(_) => Err(anyhow::anyhow!("processing an email panicked; see the log for details")),
             };
-            (address, one, done)
+            (one, done)
         });
-        for (address, one, done) in futures::future::join_all(visits).await {
+        for (one, done) in futures::future::join_all(visits).await {
+            let key = (one.tenant, one.account.clone());
             let why = done.err().map(|error| format!("{error:#}"));
             // Log an error only when it changes, not on every poll.
             match why {
-                Some(why) if troubles.get(address) != Some(&why) => {
+                Some(why) if troubles.get(&key) != Some(&why) => {
                     tracing::warn!(tenant = %one.tenant, account = one.account, why, "failed to poll an IMAP mailbox; retrying");
-                    troubles.insert(address.clone(), why);
+                    troubles.insert(key, why);
                 }
                 Some(_) => {}
                 None => {
-                    if troubles.remove(address).is_some() {
+                    if troubles.remove(&key).is_some() {
                         tracing::info!(tenant = %one.tenant, account = one.account, "polling of the IMAP mailbox has recovered");
                     }
                 }
@@ -91,25 +90,7 @@ async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> a
     let host = url.host_str().context("the `imap` URL has no host")?.to_owned();
     let is_plain = url.scheme() == "imap";
     let port = url.port().unwrap_or(if is_plain { 143 } else { 993 });
-    let socket = TcpStream::connect((host.as_str(), port)).await?;
-    if is_plain {
-        return read_all(state, address, one, socket).await;
-    }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let connector = TlsConnector::from(Arc::new(config));
-    let socket = connector.connect(ServerName::try_from(host)?, socket).await?;
-    read_all(state, address, one, socket).await
-}
-
-async fn read_all<S>(state: &AppState, address: &str, one: &TenantMailbox, socket: S) -> anyhow::Result<()>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Debug + Send,
-{
+    let socket = MailConnection::open(&state.egress, (host.as_str(), port), !is_plain, POLL_MAX_BYTES).await?;
     let mut client = Client::new(socket);
     client
         .read_response()
@@ -132,13 +113,18 @@ where
         .into_iter()
         .collect();
     new.sort_unstable();
+    let mut fetched_bytes = 0;
     for number in new.into_iter().take(FETCH_BATCH_SIZE) {
+        if fetched_bytes >= MAIL_MAX_BYTES {
+            break;
+        }
         // `PEEK` leaves the email unread.
         let found = session.uid_fetch(number.to_string(), "BODY.PEEK[]").await?;
         let found: Vec<_> = found.try_collect().await?;
         let Some(mail) = found.iter().find_map(|one| one.body()) else {
             continue;
         };
+        fetched_bytes += mail.len();
         let (to, sender) = envelope(mail, address);
         let flags = match ingest(state, one, (&to, &sender), mail).await {
             IngestResult::Accepted => "+FLAGS.SILENT (\\Seen)",

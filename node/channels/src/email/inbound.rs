@@ -28,15 +28,29 @@ pub(crate) struct TenantMailbox {
 
 pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
 
+#[derive(Clone)]
+struct Mailboxes {
+    /// The mailboxes that receive email over LMTP.
+    delivered: MailboxesByAddress,
+    /// The IMAP mailboxes with their addresses. These need not be unique, because each has its own credentials.
+    polled: Arc<Vec<(String, TenantMailbox)>>,
+}
+
 /// A cache of all tenants' mailboxes.
 #[derive(Default)]
-pub struct MailboxCache(TtlCache<(), MailboxesByAddress>);
+pub struct MailboxCache(TtlCache<(), Mailboxes>);
 
 impl MailboxCache {
-    /// Returns all tenants' mailboxes by address, or `None` if the cluster is unavailable. The result is cached for up
+    /// Returns all LMTP mailboxes by address, or `None` if the cluster is unavailable. The result is cached for up
     /// to [`runtime::limits::CACHE_TTL`].
     pub(crate) async fn all(&self, state: &AppState) -> Option<MailboxesByAddress> {
-        self.0.get_or_load((), Self::load(state)).await.ok()
+        Some(self.0.get_or_load((), Self::load(state)).await.ok()?.delivered)
+    }
+
+    /// Returns all IMAP mailboxes with their addresses, or none if the cluster is unavailable.
+    pub(crate) async fn polled(&self, state: &AppState) -> Arc<Vec<(String, TenantMailbox)>> {
+        let boxes = self.0.get_or_load((), Self::load(state)).await;
+        boxes.map(|boxes| boxes.polled).unwrap_or_default()
     }
 
     /// Like [`Self::all`], but reloads the cache if it does not contain `address`. Otherwise, email to a newly created
@@ -48,12 +62,12 @@ impl MailboxCache {
         }
         // A load that is already in flight may have started before the mailbox was saved, so this one is not shared.
         let boxes = Self::load(state).await.ok()?;
-        self.0.insert((), Arc::clone(&boxes)).await;
-        Some(boxes)
+        self.0.insert((), boxes.clone()).await;
+        Some(boxes.delivered)
     }
 
-    async fn load(state: &AppState) -> Result<MailboxesByAddress, Problem> {
-        let mut boxes = HashMap::new();
+    async fn load(state: &AppState) -> Result<Mailboxes, Problem> {
+        let (mut boxes, mut polled) = (HashMap::new(), Vec::new());
         let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
         tenants.sort_unstable();
         for tenant in tenants {
@@ -70,8 +84,11 @@ impl MailboxCache {
                         channel: said,
                         settings: mail,
                     };
-                    // The first tenant by ID keeps the address, so that copying a configuration file cannot divert email to
-                    // another tenant.
+                    if one.settings.imap.is_some() {
+                        polled.push((address, one));
+                        continue;
+                    }
+                    // The API refuses another tenant's address, so tenants conflict only if they saved it concurrently.
                     match boxes.entry(address) {
                         Entry::Vacant(free) => _ = free.insert(one),
                         Entry::Occupied(taken) => tracing::warn!(
@@ -82,7 +99,10 @@ impl MailboxCache {
                 }
             }
         }
-        Ok(Arc::new(boxes))
+        Ok(Mailboxes {
+            delivered: Arc::new(boxes),
+            polled: Arc::new(polled),
+        })
     }
 }
 

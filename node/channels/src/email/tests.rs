@@ -176,6 +176,7 @@ fn mailer() -> EmailChannel {
         name: "mail".to_owned(),
         settings: said,
         secrets: Default::default(),
+        egress: Default::default(),
     };
     EmailChannel::new(&mail, &account).unwrap()
 }

@@ -26,6 +26,7 @@ fn account(name: &str) -> Account {
         name: name.to_owned(),
         settings: said,
         secrets,
+        egress: Egress::allowing_loopback(),
     }
 }
 
@@ -227,22 +228,20 @@ fn whatsapp_challenge_messages_and_receipts_are_parsed() {
 fn slack_signature_covers_timestamp() {
     let slack = service("slack");
     let body = br#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message","channel":"D1","user":"U1","text":"hi"}}"#;
-    let call = |at: &str| {
-        let signature = format!(
-            "v0={}",
-            hex(&signed(
-                "slack signing secret",
-                &[b"v0:1700000000:", &body[..]].concat()
-            ))
-        );
+    let call = |signed_at: u64, at: u64| {
+        let text = [format!("v0:{signed_at}:").as_bytes(), &body[..]].concat();
         let headers = [
-            ("x-slack-signature", signature),
-            ("x-slack-request-timestamp", at.to_owned()),
+            ("x-slack-signature", format!("v0={}", hex(&signed("slack signing secret", &text)))),
+            ("x-slack-request-timestamp", at.to_string()),
         ];
         read(&slack, &headers, &[], body)
     };
-    assert_eq!(texts(&call("1700000000").unwrap()), [("D1", "hi")]);
-    assert!(call("1700000001").is_none());
+    let now_s = unix_now_s();
+    assert_eq!(texts(&call(now_s, now_s).unwrap()), [("D1", "hi")]);
+    assert!(call(now_s, now_s + 1).is_none());
+    for at in [now_s - 3_600, now_s + 3_600] {
+        assert!(call(at, at).is_none(), "a replay is refused");
+    }
 }
 
 #[test]

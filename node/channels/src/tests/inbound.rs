@@ -20,7 +20,7 @@ async fn get(rig: &TestNode, rest: &str) -> Value {
 /// Returns a test node whose tenant has an SMS account and a mailbox, but no agent who can handle either channel.
 async fn with_accounts() -> TestNode {
     let rig = crate::tests::rig().await;
-    put(&rig, "resources/secret/key", json!({"value": "ours"})).await;
+    put(&rig, "resources/secret/key", json!({"value": "the-gateway-secret"})).await;
     let sms = json!({"channel": "sms", "http": {
         "secrets": {"key": "key"},
         "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
@@ -54,7 +54,7 @@ async fn new_mailbox_bypasses_stale_cache() {
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
 async fn both_are_queued(rig: &TestNode, sender: &str) {
     let before = waiting(rig).await;
-    let url = format!("/v1/channels/{OWN_TENANT}/texts?key=ours&id={sender}&from={sender}&text=hello");
+    let url = format!("/v1/channels/{OWN_TENANT}/texts?key=the-gateway-secret&id={sender}&from={sender}&text=hello");
     let got = TestNode::send(&rig.public, TestNode::request("GET", &url, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 

@@ -21,7 +21,7 @@ fn mailbox(paused: bool) -> Value {
 
 /// Adds a channel account named `gateway`, which uses Japanese phone numbers as customer addresses.
 async fn add_gateway(rig: &TestNode, channel: &str) {
-    put(rig, "secret/key", json!({"value": "ours"})).await;
+    put(rig, "secret/key", json!({"value": "the-gateway-secret"})).await;
     let gateway = json!({"channel": channel, "http": {
         "secrets": {"key": "key"}, "country": "81",
         "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
@@ -33,7 +33,7 @@ async fn add_gateway(rig: &TestNode, channel: &str) {
 }
 
 async fn gateway_calls(rig: &TestNode, query: &str) {
-    let path = format!("/v1/channels/{OWN_TENANT}/gateway?key=ours&{query}");
+    let path = format!("/v1/channels/{OWN_TENANT}/gateway?key=the-gateway-secret&{query}");
     let got = TestNode::send(&rig.public, TestNode::request("GET", &path, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 }

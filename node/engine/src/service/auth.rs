@@ -22,7 +22,7 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, Validation};
 use parking_lot::RwLock;
 use protocol::attribute::{Attributes, without_nulls};
-use protocol::token::{KID_MAX_BYTES, KeyAlgorithm, Role, TenantKey, verifying_key};
+use protocol::token::{KID_MAX_BYTES, KeyAlgorithm, Role, TenantKey, may_sign, verifying_key};
 use routing::ids::{AgentId, TenantId};
 use runtime::config::{AdminKey, AuthSettings};
 use serde::Deserialize;
@@ -287,6 +287,9 @@ impl Verifier {
         let role: Role = text(claims, "role")?
             .parse()
             .map_err(|_| AuthError::ClaimInvalid("role"))?;
+        if !may_sign(&signed_by.kid, role) {
+            return Err(AuthError::ClaimInvalid("role"));
+        }
         let subject = text(claims, "sub")?;
         if subject.is_empty() || subject.len() > routing::limits::CUSTOMER_MAX_BYTES {
             return Err(AuthError::ClaimInvalid("sub"));

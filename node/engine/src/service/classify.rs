@@ -30,7 +30,7 @@ pub trait Labeler: Send + Sync {
     /// Returns an error if the cluster is unavailable. A failure of the LLM is not an error.
     async fn label(
         &self,
-        core: &dyn CommandExecutor,
+        state: &AppState,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
@@ -40,7 +40,7 @@ pub trait Labeler: Send + Sync {
     /// after the routing rules.
     fn escalate(
         &self,
-        core: &dyn CommandExecutor,
+        state: &AppState,
         tenant: TenantId,
         assistant: &ResourceVersion,
         start: &mut Start,
@@ -69,7 +69,7 @@ pub async fn classify(
     } = core.query(tenant, query::Rules).await?;
     let labeler = assistant.as_ref().zip(state.extensions.get::<Arc<dyn Labeler>>());
     if let Some((assistant, labeler)) = labeler {
-        labeler.label(core, tenant, assistant, start).await?;
+        labeler.label(state, tenant, assistant, start).await?;
     }
     let draw = split_draw(start.conversation);
     let classified = classifier
@@ -83,7 +83,7 @@ pub async fn classify(
         })?;
     let mut classification = report(classified, tenant, &core.metadata());
     if let Some((assistant, labeler)) = labeler {
-        labeler.escalate(core, tenant, assistant, start, &mut classification);
+        labeler.escalate(state, tenant, assistant, start, &mut classification);
     }
     // The conversation's ID permanently records its retention rule.
     let queue = classification.queues.first();

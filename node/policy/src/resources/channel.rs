@@ -107,6 +107,16 @@ pub struct Signature {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub signed_prefix: Option<String>,
+    /// An expression for the time at which the provider signed the request, such as `headers['x-timestamp']`: a Unix
+    /// time in seconds or milliseconds, an RFC 3339 time or an HTTP date. The signature must cover it. By default,
+    /// the headers and parameters in `signed_prefix` whose names denote a time are used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 2048)]
+    pub timestamp: Option<String>,
+    /// The maximum difference between the timestamp and the current time, in seconds. Defaults to 300.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 86400)]
+    pub tolerance_s: Option<u32>,
     /// The secret that signs the provider's requests, given as an alias from the account's `secrets` table.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
@@ -298,7 +308,7 @@ pub struct EmailService {
     #[schema(max_length = 64)]
     pub name: String,
     /// The outgoing mail server: `smtp://HOST:PORT` (with STARTTLS if available) or `smtps://HOST:PORT`.
-    #[schema(min_length = 8, max_length = 500, example = "smtp://127.0.0.1:25")]
+    #[schema(min_length = 8, max_length = 500, example = "smtp://mail.example:587")]
     pub smtp: String,
     /// The IMAP server whose INBOX is fetched, as an alternative to LMTP: `imaps://HOST`, or `imap://HOST:PORT` on a
     /// trusted network. Fetched email is marked as read.
@@ -412,9 +422,10 @@ impl HttpService {
             ("http.send.url", &self.send.url, &SEND),
             ("http.send.body", &self.send.body, &SEND),
         ];
-        let optional: [(_, &Option<String>, &[&str]); 8] = [
+        let optional: [(_, &Option<String>, &[&str]); 9] = [
             ("http.verification", &self.verification, &CALL),
             ("http.signature.signed_prefix", &self.signature.signed_prefix, &CALL),
+            ("http.signature.timestamp", &self.signature.timestamp, &CALL),
             ("http.receive.when", &receives.when, &EVENT),
             ("http.receive.name", &receives.name, &EVENT),
             ("http.receive.file", &receives.file, &FILE),
@@ -455,6 +466,13 @@ impl HttpService {
             );
         }
         all
+    }
+}
+
+impl EmailService {
+    /// Returns the lowercase address at which the account receives email over LMTP, or `None` if it uses IMAP.
+    pub fn lmtp_address(&self) -> Option<String> {
+        self.imap.is_none().then(|| self.address.to_lowercase())
     }
 }
 

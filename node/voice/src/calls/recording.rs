@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
-use axum::http::{StatusCode, header};
+use axum::http::{Method, StatusCode, header};
 use bytes::Bytes;
 use engine::query::{self, is_full};
 use policy::resources::{LlmProvider, Secret};
@@ -13,7 +12,8 @@ use routing::command::{Author, Command};
 use routing::event::EntryKind;
 use routing::ids::ConversationId;
 use routing::limits::BODY_MAX_BYTES;
-use runtime::http_client::client;
+use runtime::egress::{Egress, EgressError};
+use runtime::http_client::read_limited;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -54,7 +54,7 @@ impl AuthenticatedLine {
             Some(key) => self.state.resource(self.tenant, key).await?,
             None => None,
         };
-        let text = transcribe(&model, key, &wav).await.map_err(|error| {
+        let text = transcribe(&self.state.egress, &model, key, &wav).await.map_err(|error| {
             let detail =
                 format!("the recording was stored, but the LLM provider `{named}` failed to transcribe it: {error:#}");
             Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
@@ -97,7 +97,7 @@ impl AuthenticatedLine {
     }
 }
 
-async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
+async fn transcribe(egress: &Egress, model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
     #[derive(Deserialize)]
     struct Transcription {
         text: String,
@@ -108,9 +108,8 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
         "{field}\"model\"\r\n\r\n{}\r\n{field}\"file\"; filename=\"call.wav\"\r\nContent-Type: audio/wav\r\n\r\n",
         model.model
     );
-    let mut request = client()
-        .map_err(anyhow::Error::msg)?
-        .post(model.endpoint("audio/transcriptions"))
+    let mut request = egress
+        .request(Method::POST, &model.endpoint("audio/transcriptions"))?
         .timeout(Duration::from_millis(model.timeout_ms))
         .header(
             header::CONTENT_TYPE,
@@ -120,14 +119,8 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
     if let Some(key) = key {
         request = request.bearer_auth(key.value);
     }
-    let answer = request.send().await.and_then(reqwest::Response::error_for_status);
-    let (mut answer, mut body) = (answer.map_err(reqwest::Error::without_url)?, Vec::new());
-    while let Some(more) = answer.chunk().await? {
-        body.extend_from_slice(&more);
-        ensure!(
-            body.len() <= RESPONSE_MAX_BYTES,
-            "the response exceeds {RESPONSE_MAX_BYTES} bytes"
-        );
-    }
+    let response = request.send().await.map_err(EgressError::from)?;
+    let response = response.error_for_status().map_err(reqwest::Error::without_url)?;
+    let body = read_limited(response, RESPONSE_MAX_BYTES).await.map_err(anyhow::Error::msg)?;
     Ok(serde_json::from_slice::<Transcription>(&body)?.text)
 }

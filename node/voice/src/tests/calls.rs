@@ -14,16 +14,20 @@ async fn set(rig: &TestNode, path: &str, said: Value) {
         .ok();
 }
 
+fn secret(line: &str) -> String {
+    format!("the secret of the line {line}")
+}
+
 fn line(secret: &str) -> Value {
     json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+8190"]})
 }
 
-/// Returns a test node with the voice lines `main` and `other`, each with its name as its secret. The agent `aiko` is
+/// Returns a test node with the voice lines `main` and `other`, each with its own secret. The agent `aiko` is
 /// signed in and can take calls.
 async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
-        set(&rig, &format!("resources/secret/{name}"), json!({"value": name})).await;
+        set(&rig, &format!("resources/secret/{name}"), json!({"value": secret(name)})).await;
         set(&rig, &format!("resources/voice_line/{name}"), line(name)).await;
     }
     let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
@@ -34,7 +38,7 @@ async fn rig() -> TestNode {
 }
 
 async fn report(rig: &TestNode, said: Value) -> Value {
-    rig.post(&format!("/v1/voice-lines/{OWN_TENANT}/main/calls"), "main", said)
+    rig.post(&format!("/v1/voice-lines/{OWN_TENANT}/main/calls"), &secret("main"), said)
         .await
         .ok()
 }
@@ -74,7 +78,7 @@ async fn voice_line_requires_a_known_country() {
 async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
     rig.post(
         &format!("/v1/voice-lines/{OWN_TENANT}/{line}/files?conversation={id}&at_ms=5"),
-        line,
+        &secret(line),
         json!("sound"),
     )
     .await
@@ -93,9 +97,9 @@ async fn line_secret_grants_access_only_to_its_own_calls() {
     ] {
         for (tenant, token) in [
             (OWN_TENANT, ""),
-            (OWN_TENANT, "other"),
+            (OWN_TENANT, &secret("other")),
             (OWN_TENANT, &supervisor()),
-            (OTHER_TENANT, "main"),
+            (OTHER_TENANT, &secret("main")),
         ] {
             let got = rig
                 .call(
@@ -111,13 +115,13 @@ async fn line_secret_grants_access_only_to_its_own_calls() {
     let others = format!("/v1/voice-lines/{OWN_TENANT}/other/calls");
     for id in [&id, &chat] {
         let plan = rig
-            .post(&others, "other", json!({"conversation": id, "caller": "hung_up"}))
+            .post(&others, &secret("other"), json!({"conversation": id, "caller": "hung_up"}))
             .await
             .ok();
         assert_eq!(plan["conversation"], Value::Null);
         assert_eq!(upload(&rig, "other", id).await.status, 404);
     }
-    assert_eq!(rig.get(&others, "other").await.ok()["calls"], json!([]));
+    assert_eq!(rig.get(&others, &secret("other")).await.ok()["calls"], json!([]));
     assert_eq!(upload(&rig, "main", &id).await.status, 403, "recording is disabled");
     assert!(before == rig.node.rows_hash(), "a rejected request changed the state");
 }

@@ -246,9 +246,8 @@ impl AppState {
         if let Some(key) = self.token_key(tenant, &kid)? {
             return Ok(key);
         }
-        let key = new_key(kid);
-        self.backend.put_key(tenant, key.clone()).await?;
-        Ok(key)
+        self.backend.put_key(tenant, new_key(kid.clone())).await?;
+        self.token_key(tenant, &kid)?.ok_or_else(Problem::internal)
     }
 
     /// Records a change in the tenant's audit log. `did` names the action, such as `disable_agent`, and `to` names its

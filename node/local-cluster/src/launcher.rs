@@ -273,7 +273,8 @@ key_file = {private:?}
 admin_keys = [{{ name = "local", key = "{key}" }}]
 
 [egress]
-allow = ["127.0.0.0/8", "::1"]
+# Test receivers listen on loopback or on the nodes' own subnet.
+allow = ["127.0.0.0/8", "::1", "{address}/24"]
 
 [log]
 filter = "{log}"

@@ -14,6 +14,7 @@ use engine::{AppState, Reply};
 use policy::resources::{Secret, VoiceLine};
 use protocol::bridge::{CallPlan, CallReport, OpenCalls};
 use protocol::limits::PAGE_MAX;
+use protocol::weak_secret::check_inbound_secret;
 use routing::event::Phase;
 use routing::ids::{ConversationId, TenantId};
 use routing::limits::FILE_MAX_BYTES;
@@ -58,7 +59,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
         let settings: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
         let secret: Secret = state.resource(tenant, &settings.secret).await?.ok_or_else(refused)?;
         let state = state.clone();
-        is_same_secret(&given, &secret.value)
+        (is_same_secret(&given, &secret.value) && check_inbound_secret(&secret.value).is_ok())
             .then_some(Self {
                 state,
                 tenant,

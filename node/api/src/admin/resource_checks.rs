@@ -60,7 +60,10 @@ async fn resulting<T: Resource>(
         all.insert(version.resource.name, resource);
     }
     all.extend(changed::<T>(changes));
-    Ok(all.into_iter().filter_map(|(name, resource)| Some((name, resource?))).collect())
+    Ok(all
+        .into_iter()
+        .filter_map(|(name, resource)| Some((name, resource?)))
+        .collect())
 }
 
 /// Rejects private IP addresses early, for a clear error. The check that protects the node runs on every connection.
@@ -89,17 +92,28 @@ fn fixed_url(setting: &str) -> Option<&str> {
 /// Rejects a guessable secret that would authenticate inbound requests, whether the secret or its user changes.
 async fn check_inbound_secrets(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
     let kinds = [Secret::KIND, ChannelAccount::KIND, VoiceLine::KIND];
-    if !changes.iter().any(|change| kinds.contains(&change.resource.kind.as_str())) {
+    if !changes
+        .iter()
+        .any(|change| kinds.contains(&change.resource.kind.as_str()))
+    {
         return Ok(());
     }
     // Each use is the user's kind and name, the secret's name, and whether the secret may be short.
     let mut uses = Vec::new();
     for (name, account) in resulting::<ChannelAccount>(state, tenant, changes).await? {
-        if let Some(secret) = account.http.as_ref().and_then(|http| http.secrets.get(&http.signature.secret)) {
+        if let Some(secret) = account
+            .http
+            .as_ref()
+            .and_then(|http| http.secrets.get(&http.signature.secret))
+        {
             uses.push((ChannelAccount::KIND, name.clone(), secret.clone(), false));
         }
         // Only a custom driver knows which of its secrets authenticate inbound requests.
-        for secret in account.driver.into_iter().flat_map(|driver| driver.secrets.into_values()) {
+        for secret in account
+            .driver
+            .into_iter()
+            .flat_map(|driver| driver.secrets.into_values())
+        {
             uses.push((ChannelAccount::KIND, name.clone(), secret, true));
         }
     }
@@ -108,10 +122,14 @@ async fn check_inbound_secrets(state: &AppState, tenant: TenantId, changes: &[Re
     }
     let secrets = changed::<Secret>(changes);
     for (kind, name, secret, may_be_short) in uses {
-        let is_changed = changes.iter().any(|change| change.resource.kind == kind && change.resource.name == name);
+        let is_changed = changes
+            .iter()
+            .any(|change| change.resource.kind == kind && change.resource.name == name);
         let value = match secrets.get(&secret) {
             Some(value) => value.clone(),
-            None if is_changed => load_secrets(state, tenant, std::iter::once(secret.as_str())).await?.remove(&secret),
+            None if is_changed => load_secrets(state, tenant, std::iter::once(secret.as_str()))
+                .await?
+                .remove(&secret),
             None => None,
         };
         let weakness = value.and_then(|value| check_inbound_secret(&value.value).err());
@@ -136,14 +154,15 @@ async fn check_mailboxes(state: &AppState, by: &Identity, changes: &[ResourceCha
     if claimed.is_empty() {
         return Ok(());
     }
-    let is_operator = matches!(by.who, IdentityKind::Admin(_));
+    let is_operator = matches!(by.who, IdentityKind::Operator(_));
     let tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
     for tenant in tenants {
         if tenant == by.tenant {
             continue;
         }
         for taken in lmtp_addresses(state, tenant).await? {
-            let conflicts = |address: &&String| **address == taken || (!is_operator && domain(address) == domain(&taken));
+            let conflicts =
+                |address: &&String| **address == taken || (!is_operator && domain(address) == domain(&taken));
             if let Some(address) = claimed.iter().find(conflicts) {
                 let detail = format!(
                     "another workspace receives email for `{address}` or its domain; ask the operator, or use `imap`"
@@ -157,7 +176,10 @@ async fn check_mailboxes(state: &AppState, by: &Identity, changes: &[ResourceCha
 
 async fn lmtp_addresses(state: &AppState, tenant: TenantId) -> Result<Vec<String>, Problem> {
     let accounts = resulting::<ChannelAccount>(state, tenant, &[]).await?;
-    Ok(accounts.into_iter().filter_map(|(_, account)| account.email?.lmtp_address()).collect())
+    Ok(accounts
+        .into_iter()
+        .filter_map(|(_, account)| account.email?.lmtp_address())
+        .collect())
 }
 
 fn domain(address: &str) -> &str {

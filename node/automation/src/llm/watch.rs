@@ -4,13 +4,11 @@
 //! The feed position is stored in a replicated checkpoint, so a new leader completes any unfinished work.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
-use engine::executor::CommandExecutor;
 use engine::{AppState, counters, query};
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};

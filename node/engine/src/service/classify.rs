@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 
 use super::AppState;
 use super::commands::{Start, log_failed_rules};
-use crate::executor::CommandExecutor;
 use crate::metadata::ClusterMetadata;
 use crate::query;
 

@@ -1,6 +1,5 @@
 //! Tests that a tenant's configuration reaches neither the node's network nor another tenant.
 
-use engine::metadata::MetadataCommand;
 use engine::service::signed::new_key;
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
@@ -11,7 +10,8 @@ use testing::{OTHER_TENANT, OWN_TENANT, TestNode, TestResponse};
 use super::rig;
 
 async fn put(node: &TestNode, tenant: TenantId, path: &str, body: Value) -> TestResponse {
-    node.admin("PUT", &format!("/v1/admin/tenants/{tenant}/{path}"), Some(body)).await
+    node.admin("PUT", &format!("/v1/admin/tenants/{tenant}/{path}"), Some(body))
+        .await
 }
 
 fn mailbox(address: &str, smtp: &str) -> Value {
@@ -30,9 +30,14 @@ fn provider(url: &str) -> Value {
 #[tokio::test]
 async fn a_private_address_is_refused_when_it_is_saved() {
     let node = rig().await;
-    node.state.egress.set_allowlist(Allowlist::parse(&["10.1.0.0/16"]).unwrap());
+    node.state
+        .egress
+        .set_allowlist(Allowlist::parse(&["10.1.0.0/16"]).unwrap());
     for (path, body) in [
-        ("llm_provider/a", json!({"url": "http://169.254.169.254/v1", "model": "m"})),
+        (
+            "llm_provider/a",
+            json!({"url": "http://169.254.169.254/v1", "model": "m"}),
+        ),
         ("channel/a", mailbox("a@shop.example", "smtp://2130706433:25")),
         ("channel/b", provider("http://[::1]:9000/send")),
     ] {
@@ -53,7 +58,9 @@ async fn a_placeholder_is_refused_as_a_signing_secret() {
     let response = put(&node, OWN_TENANT, channel, account.clone()).await;
     assert_eq!(response.problem(), (422, "weak_secret"));
 
-    put(&node, OWN_TENANT, secret, json!({"value": "a real signing secret"})).await.ok();
+    put(&node, OWN_TENANT, secret, json!({"value": "a real signing secret"}))
+        .await
+        .ok();
     put(&node, OWN_TENANT, channel, account).await.ok();
     let response = put(&node, OWN_TENANT, secret, json!({"value": "short"})).await;
     assert_eq!(response.problem(), (422, "weak_secret"));
@@ -93,7 +100,7 @@ async fn the_first_signing_key_wins_until_it_is_deleted() {
     let (tenant, kid) = (OWN_TENANT, format!("files.{OWN_TENANT}"));
     let first = node.state.signing_key(tenant, kid.clone()).await.unwrap();
     let key = new_key(kid.clone());
-    node.state.backend.update_metadata(MetadataCommand::PutKey { tenant, key }).await.unwrap();
+    node.state.backend.put_key(tenant, key).await.unwrap();
     assert_eq!(node.state.signing_key(tenant, kid.clone()).await.unwrap(), first);
     assert!(node.state.signing_key(OTHER_TENANT, kid.clone()).await.is_err());
 
@@ -113,7 +120,11 @@ async fn a_reserved_key_verifies_only_tokens_for_its_purpose() {
         ("files", Role::Customer, 401),
         ("files", Role::Agent, 401),
     ] {
-        let key = node.state.signing_key(OWN_TENANT, format!("{purpose}.{OWN_TENANT}")).await.unwrap();
+        let key = node
+            .state
+            .signing_key(OWN_TENANT, format!("{purpose}.{OWN_TENANT}"))
+            .await
+            .unwrap();
         let grant = Grant {
             tenant: OWN_TENANT,
             role,

@@ -17,6 +17,7 @@ pub mod queues;
 pub mod reports;
 mod resource_checks;
 pub mod resources;
+pub mod roles;
 pub mod rule_tester;
 pub mod rules;
 pub mod skills;
@@ -46,6 +47,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(queues::routes())
         .merge(skills::routes())
         .merge(agents::routes())
+        .merge(roles::routes())
         .merge(rules::routes())
         .merge(rule_tester::routes())
         .merge(calendars::routes())

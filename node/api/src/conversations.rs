@@ -5,12 +5,13 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::query::{self, ConversationFilter, is_full};
+use engine::query::{self, ConversationFilter};
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
+use engine::service::scope;
 use engine::{AppState, Reply};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, IdentityKind};
@@ -155,6 +156,10 @@ pub async fn start(
                 .await?
         }
     };
+    if identity.customer().is_none() {
+        let adds_address = recipient.as_ref().is_some_and(|recipient| recipient.is_new);
+        check_staff_start(&state, &identity, &start, &body.queues, adds_address).await?;
+    }
     let wishes = RoutingOverrides {
         queues: body.queues,
         priority: body.priority,
@@ -194,6 +199,52 @@ pub async fn start(
         axum::Json(StartConversationResponse { receipt, conversation }),
     )
         .into_response())
+}
+
+/// Checks that starting a conversation does not reach a queue, conversation or contact that is closed to the caller.
+async fn check_staff_start(
+    state: &AppState,
+    identity: &Identity,
+    start: &Start,
+    queues: &[QueueId],
+    adds_address: bool,
+) -> Result<(), Problem> {
+    if !queues.iter().all(|queue| identity.queues.contains(*queue)) {
+        return Err(Problem::forbidden("you can start conversations only in your teams' queues").at("/queues"));
+    }
+    let served = scope::served_queues(identity);
+    if !served.is_all() {
+        let theirs = query::Conversations {
+            filter: ConversationFilter::Customer(start.customer.clone()),
+            after: None,
+            limit: PAGE_MAX,
+        };
+        let theirs = state.query(identity.tenant, theirs).await?;
+        // The request could continue such a conversation instead of starting one.
+        let is_foreign = |view: &ConversationView| {
+            view.phase != Phase::Closed
+                && view.channel == start.channel
+                && !served.covers(view.queue)
+                && !identity.may_see(view)
+        };
+        if theirs.iter().any(is_foreign) {
+            return Err(Problem::forbidden(
+                "the customer has an open conversation on this channel in a queue that you do not serve",
+            ));
+        }
+    }
+    if adds_address {
+        if state
+            .query(identity.tenant, query::Contact(start.customer.clone()))
+            .await?
+            .is_some()
+        {
+            scope::check_contact(&*state.backend, identity, &start.customer).await?;
+        }
+        let target = format!("the contact of conversation {}", start.conversation);
+        state.audit_change(identity, "add_address", target).await?;
+    }
+    Ok(())
 }
 
 fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId, Problem> {
@@ -309,13 +360,22 @@ pub async fn page(
     params: &ConversationListParams,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    let after = params.cursor;
-    let views = state
-        .query(identity.tenant, query::Conversations { filter, after, limit })
-        .await?;
-    let next = views.last().filter(|_| is_full(&views, limit));
+    let query = |after, limit| query::Conversations {
+        filter: filter.clone(),
+        after,
+        limit,
+    };
+    let is_visible = |view: &ConversationView| identity.may_see(view);
+    let (views, next) = scope::visible_page(
+        &*state.backend,
+        identity.tenant,
+        (params.cursor, limit),
+        query,
+        is_visible,
+    )
+    .await?;
     Ok(axum::Json(ConversationPage {
-        next_cursor: next.map(|view| view.conversation.to_string()),
+        next_cursor: next.map(|id| id.to_string()),
         conversations: visible_views(state, &views, identity),
     }))
 }

@@ -12,6 +12,7 @@ use engine::query::{self, is_full};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
+use engine::service::scope;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;
@@ -21,7 +22,9 @@ use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
 use routing::command::{Command, Value};
 use routing::contacts::ContactUpdate;
+use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
+use routing::keys::CustomerNumber;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -160,18 +163,45 @@ impl From<Profile> for Contact {
 }
 
 /// Returns a page of contacts, or the contacts that have the requested address.
-pub(super) async fn page(state: &AppState, tenant: TenantId, params: ContactListParams) -> Reply<ContactPage> {
+pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactListParams) -> Reply<ContactPage> {
+    let tenant = identity.tenant;
+    let scope = scope::contact_scope(&*state.backend, identity).await?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    let (found, next) = match params.address {
-        Some(address) => {
+    let (found, next) = match (params.address, scope) {
+        (Some(address), scope) => {
             let address = normalize_email(address);
             let channel = Channel(params.channel.unwrap_or_else(|| "email".to_owned()));
             let found = state
                 .query(tenant, query::ContactsByAddress { channel, address })
                 .await?;
-            (found, None)
+            let mut visible = Vec::new();
+            for contact in found {
+                visible.extend(match scope.clone() {
+                    Some(scope) => {
+                        let customer = contact.customer;
+                        state.query(tenant, query::ContactInScope { customer, scope }).await?
+                    }
+                    None => Some(contact),
+                });
+            }
+            (visible, None)
         }
-        None => {
+        (None, Some(scope)) => {
+            let after = params
+                .cursor
+                .map(|cursor| u128::from_str_radix(&cursor, 16).map(CustomerNumber));
+            let after = after.transpose().map_err(|_| {
+                Problem::bad_request(
+                    "bad_parameter",
+                    "`cursor` must be the `next_cursor` value of the previous page",
+                )
+            })?;
+            let page = state
+                .query(tenant, query::ContactsInScope { after, limit, scope })
+                .await?;
+            (page.found, page.next.map(|next| format!("{:032x}", next.0)))
+        }
+        (None, None) => {
             let after = params.cursor.map(CustomerId);
             let found = state.query(tenant, query::Contacts { after, limit }).await?;
             let next = found.last().filter(|_| is_full(&found, limit));
@@ -186,11 +216,9 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, params: ContactList
 }
 
 /// Looks up a contact by its primary customer ID or by an ID that was merged into it. Returns an `unknown_customer`
-/// error if there is no match.
-pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String) -> Result<Profile, Problem> {
-    let unknown = Problem::not_found("unknown_customer", format!("contact `{customer}` was not found"));
-    let found = state.query(tenant, query::Contact(CustomerId(customer))).await?;
-    found.ok_or(unknown)
+/// error if there is no match that the caller may see.
+pub(super) async fn profile(state: &AppState, identity: &Identity, customer: String) -> Result<Profile, Problem> {
+    scope::visible_contact(&*state.backend, identity, CustomerId(customer)).await
 }
 
 /// Validates contact updates against a tenant's custom field definitions and channel accounts.
@@ -275,7 +303,9 @@ impl ContactValidator {
 
 /// Lists contacts, or finds contacts by address.
 ///
-/// A customer has a contact once details have been stored for them or they have started a conversation.
+/// A customer has a contact once details have been stored for them or they have started a conversation. Agents, and
+/// people whose teams list queues, see the contacts that have a conversation in their queues. Their pages can be short
+/// although more follow.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `limit` is out of range.
@@ -288,7 +318,7 @@ pub async fn list(
     Staff(identity): Staff,
     QueryParams(params): QueryParams<ContactListParams>,
 ) -> Reply<ContactPage> {
-    page(&state, identity.tenant, params).await
+    page(&state, &identity, params).await
 }
 
 /// Retrieves a contact by its primary ID or any merged ID.
@@ -305,13 +335,13 @@ pub async fn get(
     Staff(identity): Staff,
     PathParams(customer): PathParams<String>,
 ) -> Reply<Contact> {
-    let profile = profile(&state, identity.tenant, customer).await?;
+    let profile = profile(&state, &identity, customer).await?;
     Ok(axum::Json(profile.into()))
 }
 
 /// Updates a contact's custom fields and addresses.
 ///
-/// The contact is created if it does not exist.
+/// If you can see all contacts, the contact is created if it does not exist.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `unknown_field` if a field is not defined for the tenant,
@@ -346,6 +376,8 @@ pub(super) async fn commit_updates(
     key: RequestKey,
     news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
+    crate::contact_changes::authorize(state, identity, &news).await?;
+    crate::contact_changes::audit(state, identity, &news).await?;
     let by = identity.principal();
     state
         .submit(identity, key, Command::UpdateContacts { updates: news, by })
@@ -354,8 +386,8 @@ pub(super) async fn commit_updates(
 
 /// Lists a contact's conversations, newest first.
 ///
-/// The list includes the conversations of customer IDs that were merged into the contact. Agents see the whole list.
-/// However, they can read a transcript only if the conversation is their own or they are currently serving the
+/// The list includes the conversations of customer IDs that were merged into the contact. It is limited to the queues
+/// that you or your teams serve. Agents can read a transcript only if the conversation is their own or they are currently serving the
 /// customer.
 ///
 /// # Errors
@@ -372,22 +404,29 @@ pub async fn history(
     QueryParams(params): QueryParams<ContactHistoryParams>,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    let profile = profile(&state, identity.tenant, customer).await?;
+    let profile = profile(&state, &identity, customer).await?;
     let customers = [vec![profile.customer], profile.others].concat();
-    let before = params.cursor;
-    let question = query::ContactHistory {
-        customers,
+    let query = |before, limit| query::ContactHistory {
+        customers: customers.clone(),
         before,
         limit,
     };
-    let views = state.query(identity.tenant, question).await?;
-    let next = views.last().filter(|_| is_full(&views, limit));
+    let queues = scope::history_queues(&identity);
+    let is_visible = |view: &ConversationView| queues.covers(view.queue) || identity.may_see(view);
+    let (views, next) = scope::visible_page(
+        &*state.backend,
+        identity.tenant,
+        (params.cursor, limit),
+        query,
+        is_visible,
+    )
+    .await?;
     let conversations: Vec<Conversation> = views
         .iter()
         .map(|view| state.render_conversation(&identity, view))
         .collect();
     Ok(axum::Json(ConversationPage {
-        next_cursor: next.map(|view| view.conversation.to_string()),
+        next_cursor: next.map(|id| id.to_string()),
         conversations,
     }))
 }
@@ -401,6 +440,7 @@ async fn set_merged(
     let other = CustomerId(merged_id);
     let customer = CustomerId(customer);
     if merged {
+        scope::check_contact(&*state.backend, &identity, &customer).await?;
         let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {

@@ -10,7 +10,7 @@ use protocol::access::{Action, Identity, Permission};
 use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
-use routing::ids::{ConversationId, CustomerId, TenantId};
+use routing::ids::{ConversationId, CustomerId};
 use routing::limits::ERASE_BATCH_MAX;
 use runtime::problem::Problem;
 use serde::Serialize;
@@ -64,9 +64,9 @@ pub(super) async fn erase_customer_data(
     identity: &Identity,
     customer: String,
 ) -> Reply<ErasureResponse> {
-    let known = profile(state, identity.tenant, customer).await?;
+    let known = profile(state, identity, customer).await?;
     let customers = [vec![known.customer], known.others].concat();
-    let conversations = conversations_of_customers(state, identity.tenant, &customers).await?;
+    let conversations = conversations_of_customers(state, identity, &customers).await?;
     let forgotten = ErasureResponse {
         conversations: conversations.len(),
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
@@ -121,7 +121,7 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
 /// conversations is still open.
 async fn conversations_of_customers(
     state: &AppState,
-    tenant: TenantId,
+    identity: &Identity,
     customers: &[CustomerId],
 ) -> Result<Vec<ConversationId>, Problem> {
     let (mut all, mut before) = (Vec::new(), None);
@@ -131,7 +131,12 @@ async fn conversations_of_customers(
             before,
             limit: PAGE_MAX,
         };
-        let views = state.query(tenant, question).await?;
+        let views = state.query(identity.tenant, question).await?;
+        if !views.iter().all(|view| identity.queues.covers(view.queue)) {
+            return Err(Problem::forbidden(
+                "the contact has conversations outside your teams' queues",
+            ));
+        }
         views.iter().try_for_each(closed)?;
         all.extend(views.iter().map(|view| view.conversation));
         match views.last() {

@@ -32,6 +32,7 @@
 //! ```
 
 pub mod admin;
+mod contact_changes;
 pub mod conversations;
 pub mod customers;
 pub mod erasure;

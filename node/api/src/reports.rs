@@ -18,9 +18,9 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams, moment};
 use engine::reports::{Grouping, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
-use protocol::access::{Identity, Permission};
+use protocol::access::{Identity, Permission, QueueScope};
 use protocol::limits::JSON_WHOLE_MAX;
-use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
+use routing::ids::{AgentId, Channel, Millis, QueueId};
 use routing::report::{QUARTER_HOUR_MS, quarter_hour_of};
 use runtime::limits::POLICY_MAX_BYTES;
 use runtime::problem::Problem;
@@ -118,6 +118,7 @@ impl ReportParams {
             queue: self.queue,
             agent: self.agent,
             channel: self.channel.clone(),
+            scope: QueueScope::All,
         };
         if question.is_of_agents() && question.is_of_queues() {
             return no("a report cannot group or filter by both queues and agents; choose one");
@@ -165,13 +166,17 @@ fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) ->
 /// Builds a tenant's report as a JSON or CSV response.
 pub(crate) async fn build_report(
     state: &AppState,
-    tenant: TenantId,
+    identity: &Identity,
     params: &ReportParams,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
-    let (question, csv) = (params.question()?, params.wants_csv(headers)?);
+    let (mut question, csv) = (params.question()?, params.wants_csv(headers)?);
+    // People can read their own metrics even if they belong to no queue.
+    if params.agent.is_none() || params.agent != identity.agent() {
+        question.scope = identity.queues.clone();
+    }
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
-    let lines = state.query(tenant, query::Report(question)).await?;
+    let lines = state.query(identity.tenant, query::Report(question)).await?;
     let intervals = params.intervals.map_or(1, NonZeroU16::get);
     let lines = aggregate_intervals(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
@@ -229,8 +234,10 @@ fn escape_formula(cell: &str) -> Cow<'_, str> {
 }
 
 /// Returns a tenant's real-time metrics.
-pub(crate) async fn live_report(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
-    let live = state.query(tenant, query::LiveMetrics).await?;
+pub(crate) async fn live_report(state: &AppState, identity: &Identity) -> Reply<LiveBody> {
+    let live = state
+        .query(identity.tenant, query::LiveMetrics(identity.queues.clone()))
+        .await?;
     Ok(axum::Json(LiveBody::from(*live)))
 }
 
@@ -255,7 +262,7 @@ pub async fn report(
     QueryParams(params): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &params)?;
-    build_report(&state, identity.tenant, &params, &headers).await
+    build_report(&state, &identity, &params, &headers).await
 }
 
 /// Retrieves real-time KPIs.
@@ -267,7 +274,7 @@ pub async fn report(
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
 pub async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveBody> {
-    live_report(&state, identity.tenant).await
+    live_report(&state, &identity).await
 }
 
 /// Retrieves the wallboard, a live overview of queues, agents, offers and the longest waits.
@@ -281,7 +288,7 @@ pub async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Re
     responses((status = 200, body = Wallboard))
 )]
 pub async fn own_wallboard(State(state): State<AppState>, Caller(identity): Caller) -> Result<Response, Problem> {
-    wallboard::wallboard_response(&state, identity.tenant).await
+    wallboard::wallboard_response(&state, &identity).await
 }
 
 /// Retrieves minute-by-minute activity for one day.
@@ -301,7 +308,7 @@ pub async fn own_intraday(
     Caller(identity): Caller,
     QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::build_report(&state, identity.tenant, params).await
+    intraday::build_report(&state, &identity, params).await
 }
 
 /// Retrieves customer satisfaction and conversion metrics for a time range.
@@ -320,7 +327,7 @@ pub async fn own_feedback(
     Caller(identity): Caller,
     QueryParams(params): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, identity.tenant, params).await
+    feedback::build_report(&state, &identity, params).await
 }
 
 /// Simulates past traffic under different routing policies.
@@ -341,6 +348,7 @@ pub async fn own_replay(
     Caller(identity): Caller,
     JsonBody(request): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
+    engine::service::scope::require_all_queues(&identity)?;
     replay::run_replay(&state, identity.tenant, request).await
 }
 

@@ -4,7 +4,8 @@ use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{QueryParams, page_limit};
 use engine::query::{self, Excerpt, SearchScope, has_search_terms};
-use engine::service::commands::{audit_view, search_scope};
+use engine::service::commands::audit_view;
+use engine::service::scope::search_scope;
 use engine::{AppState, Reply};
 use futures::future::try_join_all;
 use protocol::conversation::Conversation;
@@ -83,8 +84,8 @@ impl From<Excerpt> for EntryMatch {
 
 /// Searches conversations by text, newest first.
 ///
-/// Supervisors search all conversations. Agents search their current and past conversations, and the history of
-/// customers whom they are currently serving.
+/// With `conversations:read`, this searches all conversations in your teams' queues. Agents search their current and
+/// past conversations, and the history in their queues of the customers whom they are currently serving.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `text` is too long, if it contains no

@@ -244,9 +244,10 @@ pub struct UnansweredQuestions {
 )]
 pub async fn unanswered(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<UnansweredQuestions> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
     loop {
         let question = query::Search {

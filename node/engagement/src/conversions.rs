@@ -93,7 +93,9 @@ pub async fn order(
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
     JsonBody(order): JsonBody<ConversionRequest>,
 ) -> Reply<ConversionResponse> {
-    record_conversion(&state, &admin.within(tenant), CustomerId(customer), order).await
+    let (by, customer) = (admin.within(tenant), CustomerId(customer));
+    engine::service::scope::check_contact(&*state.backend, &by, &customer).await?;
+    record_conversion(&state, &by, customer, order).await
 }
 
 async fn record_conversion(

@@ -14,6 +14,7 @@
 
 mod access;
 mod agents;
+mod contact_scope;
 mod contacts;
 mod conversations;
 pub mod customers;
@@ -46,6 +47,7 @@ use crate::reports::{LiveReport, ReportLine};
 
 pub use crate::query::access::*;
 pub use crate::query::agents::*;
+pub use crate::query::contact_scope::*;
 pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
 pub use crate::query::files::*;
@@ -220,6 +222,8 @@ queries! {
         Contact: Plain -> Option<Profile>,
         Contacts: Plain -> Vec<Profile>,
         ContactsByAddress: Plain -> Vec<Profile>,
+        ContactInScope: Plain -> Option<Profile>,
+        ContactsInScope: Scan -> ScopedContacts,
         ContactHistory: Plain -> Vec<ConversationView>,
         Queues: Settings -> Vec<QueueRecord>,
         Skills: Plain -> BTreeMap<SkillName, String>,

@@ -3,10 +3,11 @@
 
 pub mod wallboard;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
+use protocol::access::QueueScope;
 use routing::ids::{AgentId, Channel, Millis, QueueId, TenantId};
 use routing::rejection::Rejection;
 use routing::report::{Metrics, QUARTER_HOUR_MS, Ratio, RowKey, Subject, jain_index, quarter_hour_of};
@@ -47,6 +48,8 @@ pub struct ReportQuery {
     pub agent: Option<AgentId>,
     /// The channel to restrict the report to, or `None` for all channels.
     pub channel: Option<Channel>,
+    /// The queues that the caller may see. The report covers only these queues and their agents.
+    pub scope: QueueScope,
 }
 
 /// The group that a report line covers. A field is `None` if the report is not grouped by it.
@@ -82,7 +85,7 @@ impl ReportQuery {
     /// Returns whether the report groups or filters by queue. Per-queue and per-agent metrics count the same
     /// conversations, so a report never adds them together.
     pub fn is_of_queues(&self) -> bool {
-        self.by.queue || self.queue.is_some()
+        self.by.queue || self.queue.is_some() || (!self.scope.is_all() && !self.is_of_agents())
     }
 
     /// Returns the key of the report line that a metric row is added to, or `None` if the report excludes the row.
@@ -100,7 +103,7 @@ impl ReportQuery {
             Subject::Visits { .. } if !self.is_of_queues() => return None,
             Subject::Customers { channel } if !self.is_of_agents() && !self.is_of_queues() => (None, Some(channel)),
             Subject::Queue { queue, channel } | Subject::Visits { queue, channel } if !self.is_of_agents() => {
-                if self.queue.is_some_and(|wanted| Some(wanted) != *queue) {
+                if self.queue.is_some_and(|wanted| Some(wanted) != *queue) || !self.scope.covers(*queue) {
                     return None;
                 }
                 line.queue = self.by.queue.then_some(*queue);
@@ -131,6 +134,8 @@ impl ReportQuery {
 struct ReportBuilder<'a> {
     question: &'a ReportQuery,
     lines: BTreeMap<LineKey, Metrics>,
+    /// The agents in the query's scope, or `None` if it is unlimited.
+    agents: Option<BTreeSet<AgentId>>,
 }
 
 impl<'a> ReportBuilder<'a> {
@@ -139,6 +144,7 @@ impl<'a> ReportBuilder<'a> {
         let mut sheet = Self {
             question,
             lines: BTreeMap::new(),
+            agents: agents_in(tenant, &question.scope),
         };
         for (key, figures) in tenant.report() {
             sheet.add(key, figures)?;
@@ -156,6 +162,11 @@ impl<'a> ReportBuilder<'a> {
     }
 
     fn add(&mut self, key: &RowKey, figures: &Metrics) -> Result<(), EngineError> {
+        if let (Subject::Agent { agent, .. } | Subject::Time { agent }, Some(visible)) = (&key.subject, &self.agents)
+            && !visible.contains(agent)
+        {
+            return Ok(());
+        }
         let Some(line) = self.question.line_of(key) else {
             return Ok(());
         };
@@ -166,6 +177,12 @@ impl<'a> ReportBuilder<'a> {
             REPORT_LINES_MAX,
         )
     }
+}
+
+/// Returns the members of the scope's queues, or `None` if the scope is unlimited.
+fn agents_in(tenant: &Tenant, scope: &QueueScope) -> Option<BTreeSet<AgentId>> {
+    let members = || tenant.agents().filter(|view| scope.has_agent(&view.settings));
+    (!scope.is_all()).then(|| members().map(|view| view.agent).collect())
 }
 
 /// Checks that the value `is` does not exceed `max`. `what` names the value in the error message.
@@ -295,22 +312,31 @@ pub struct LiveQueue {
     pub waiting: Vec<(u8, u32, u64)>,
 }
 
-/// Builds the live report from a tenant's state as of `at_ms`.
-pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
+/// Builds the live report from a tenant's state as of `at_ms`, for the queues in `scope` and their agents.
+pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::RETAINED_REPORT_INTERVALS * QUARTER_HOUR_MS);
     let mut all = Metrics::default();
     let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
     for (key, row) in tenant.report().filter(|(key, _)| key.quarter_ms >= from_ms) {
-        if let Subject::Queue { .. } | Subject::Customers { .. } = key.subject {
+        let is_in_total = match key.subject {
+            Subject::Queue { queue, .. } => scope.covers(queue),
+            // Customers are not counted per queue, so a limited total counts each wait in a queue instead.
+            Subject::Visits { queue, .. } => !scope.is_all() && scope.covers(queue),
+            Subject::Customers { .. } => scope.is_all(),
+            _ => false,
+        };
+        if is_in_total {
             all.add(row);
         }
         if let Subject::Queue { queue: Some(queue), .. } | Subject::Visits { queue: Some(queue), .. } = key.subject {
             by_queue.entry(queue).or_default().add(row);
         }
     }
+    let visible = agents_in(tenant, scope);
     let times: BTreeMap<AgentId, Metrics> = tenant
         .agents_time(from_ms, at_ms)
         .into_iter()
+        .filter(|(agent, _)| visible.as_ref().is_none_or(|visible| visible.contains(agent)))
         .map(|(agent, time)| {
             let figures = Metrics {
                 time,
@@ -323,7 +349,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     let fairness = |ratios: Vec<Ratio>| jain_index(ratios).per_mille();
     let mut agents = [0; 5];
     let mut occupancies: BTreeMap<QueueId, Vec<Ratio>> = BTreeMap::new();
-    for view in tenant.agents() {
+    for view in tenant.agents().filter(|view| scope.has_agent(&view.settings)) {
         agents[place(&view.presence)] += 1;
         let Some(figures) = times.get(&view.agent) else {
             continue;
@@ -341,7 +367,8 @@ pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
             .or_default()
             .push((priority, class.waiting, waited_ms));
     }
-    let queues = tenant.queues().map(|view| LiveQueue {
+    let queues = tenant.queues().filter(|view| scope.contains(view.queue));
+    let queues = queues.map(|view| LiveQueue {
         queue: view.queue,
         name: view.settings.name.clone(),
         figures: by_queue.remove(&view.queue).unwrap_or_default(),

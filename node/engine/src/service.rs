@@ -8,11 +8,13 @@ pub mod backend;
 pub mod classify;
 pub mod commands;
 pub mod credentials;
+pub mod members;
 pub mod message_text;
 pub mod reads;
 pub mod receipt;
 pub mod redact_errors;
 pub mod request_key;
+pub mod scope;
 pub mod signed;
 
 use std::sync::Arc;
@@ -319,7 +321,8 @@ impl AppState {
         removed
     }
 
-    /// Commits a command under the caller's idempotency key and returns its receipt. It does not check access. The
+    /// Commits a command under the caller's idempotency key and returns its receipt. It checks access only for
+    /// changes to agents, roles and teams (see [`members`]). The
     /// write-only fields of resources are sealed first.
     ///
     /// # Errors
@@ -333,6 +336,7 @@ impl AppState {
                 .iter_mut()
                 .try_for_each(|change| seal_change(&data_key, change))?;
         }
+        Box::pin(members::check_command(self, identity, &command)).await?;
         let key = Some(identity.key(key.instance, key.number));
         let receipt = commands::submit(&*self.backend, identity, key, command).await?;
         Ok(axum::Json(receipt.into()))

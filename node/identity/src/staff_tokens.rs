@@ -61,7 +61,9 @@ pub async fn issue(
             format!("agent {agent} was not found"),
         ));
     };
-    state.audit_change(&admin.within(tenant), "issue_token", agent).await?;
+    let by = admin.within(tenant);
+    engine::service::members::check_can_manage(&state, &by, agent).await?;
+    state.audit_change(&by, "issue_token", agent).await?;
     let key = state.signing_key(tenant, format!("staff.{tenant}")).await?;
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();

@@ -18,6 +18,8 @@ mod participants;
 mod policy;
 mod policy_edit;
 mod resources;
+mod roles;
+mod scoping;
 mod search;
 mod tags;
 mod unroutable;

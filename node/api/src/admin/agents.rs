@@ -4,6 +4,7 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::query::{self, is_full};
+use engine::service::members;
 use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -132,7 +133,8 @@ async fn check_routable(
 /// # Errors
 /// Returns `would_be_unroutable` if the change would leave a waiting conversation without an eligible agent and `force`
 /// is not set. Returns `already_exists` if another agent has the same name, and `unknown_queue` or `unknown_skill` if
-/// the settings refer to a queue or skill that does not exist.
+/// the settings refer to a queue or skill that does not exist. Returns `unknown_resource` if the role or a team does not
+/// exist, `forbidden` if the agent has or would have access that you lack, and `last_owner` if no owner would remain.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
     params(
@@ -235,6 +237,10 @@ pub async fn put_access(
     let by = admin.clone().within(tenant);
     // Fail if the agent does not exist.
     let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
+    match access.disabled {
+        true => members::check_can_disable(&state, &by, agent).await?,
+        false => members::check_can_manage(&state, &by, agent).await?,
+    }
     state.audit_agent_access(&by, agent, access.disabled).await?;
     state
         .update_member((tenant, agent), Some(access.disabled), None)

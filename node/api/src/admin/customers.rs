@@ -57,11 +57,11 @@ pub struct ContactBatchRequest {
 )]
 pub async fn list(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<ContactListParams>,
 ) -> Reply<ContactPage> {
-    page(&state, tenant, params).await
+    page(&state, &admin.within(tenant), params).await
 }
 
 /// Retrieves a contact by its own ID or by the ID of any contact that was merged into it.
@@ -75,10 +75,12 @@ pub async fn list(
 )]
 pub async fn get(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
 ) -> Reply<Contact> {
-    Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
+    Ok(axum::Json(
+        profile(&state, &admin.within(tenant), customer).await?.into(),
+    ))
 }
 
 /// Permanently erases a contact and their conversations.

@@ -65,10 +65,11 @@ pub struct HistoryExportPage {
 )]
 pub async fn conversations(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(period): QueryParams<HistoryExportParams>,
 ) -> Reply<HistoryExportPage> {
+    let scope = admin.within(tenant).queues;
     let limit = page_limit(period.limit, PAGE_MAX)?;
     let question = query::ClosedConversations {
         from_ms: period.from_ms,
@@ -81,7 +82,10 @@ pub async fn conversations(
     let of_period = |started_at_ms: Millis| (period.from_ms..period.until_ms).contains(&started_at_ms);
     let next_cursor = next.map(|view| view.conversation.to_string());
     let mut conversations = Vec::new();
-    for view in views.iter().filter(|view| of_period(view.started_at_ms)) {
+    for view in views
+        .iter()
+        .filter(|view| of_period(view.started_at_ms) && scope.covers(view.queue))
+    {
         let entries = lifecycle_entries(&state, tenant, view.conversation).await?;
         conversations.push(HistoryConversation::of(view, &entries));
     }
@@ -141,10 +145,11 @@ pub struct PresencePage {
 )]
 pub async fn presences(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(moments): QueryParams<PresenceHistoryParams>,
 ) -> Reply<PresencePage> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     let limit = page_limit(moments.limit, PAGE_MAX)?;
     let question = query::PresenceChanges {
         from_ms: moments.from_ms,
@@ -170,9 +175,10 @@ pub async fn presences(
 )]
 pub async fn setting(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<Setting> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     Ok(axum::Json(Setting { policy, agents }))
 }

@@ -57,8 +57,10 @@ pub struct QueueList {
     pub queues: Vec<Queue>,
 }
 
-async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>, Problem> {
-    state.query(tenant, query::Queues).await
+async fn records(state: &AppState, identity: &protocol::access::Identity) -> Result<Vec<QueueRecord>, Problem> {
+    let mut records = state.query(identity.tenant, query::Queues).await?;
+    records.retain(|record| identity.queues.contains(record.queue));
+    Ok(records)
 }
 
 /// Lists a tenant's queues.
@@ -72,10 +74,14 @@ async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>,
 )]
 pub async fn list(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<QueueList> {
-    let queues = records(&state, tenant).await?.iter().map(Queue::from).collect();
+    let queues = records(&state, &admin.within(tenant))
+        .await?
+        .iter()
+        .map(Queue::from)
+        .collect();
     Ok(axum::Json(QueueList { queues }))
 }
 
@@ -90,10 +96,10 @@ pub async fn list(
 )]
 pub async fn get(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, queue)): PathParams<(TenantId, QueueId)>,
 ) -> Reply<Queue> {
-    let records = records(&state, tenant).await?;
+    let records = records(&state, &admin.within(tenant)).await?;
     let record = records.iter().find(|record| record.queue == queue);
     let record = record.ok_or_else(|| Problem::not_found("unknown_queue", format!("queue {queue} was not found")))?;
     Ok(axum::Json(record.into()))

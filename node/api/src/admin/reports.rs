@@ -45,12 +45,12 @@ pub fn routes() -> OpenApiRouter<AppState> {
 )]
 pub async fn tenant_report(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     headers: HeaderMap,
     QueryParams(params): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
-    build_report(&state, tenant, &params, &headers).await
+    build_report(&state, &admin.within(tenant), &params, &headers).await
 }
 
 /// Retrieves a tenant's real-time KPIs.
@@ -66,10 +66,10 @@ pub async fn tenant_report(
 )]
 pub async fn tenant_live(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<LiveBody> {
-    live_report(&state, tenant).await
+    live_report(&state, &admin.within(tenant)).await
 }
 
 /// Retrieves a tenant's wallboard, a live overview of its queues and agents.
@@ -85,10 +85,10 @@ pub async fn tenant_live(
 )]
 pub async fn tenant_wallboard(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Result<Response, Problem> {
-    wallboard::wallboard_response(&state, tenant).await
+    wallboard::wallboard_response(&state, &admin.within(tenant)).await
 }
 
 /// Retrieves a tenant's minute-by-minute activity for one day.
@@ -105,11 +105,11 @@ pub async fn tenant_wallboard(
 )]
 pub async fn tenant_intraday(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::build_report(&state, tenant, params).await
+    intraday::build_report(&state, &admin.within(tenant), params).await
 }
 
 /// Retrieves a tenant's customer satisfaction and conversion metrics.
@@ -126,11 +126,11 @@ pub async fn tenant_intraday(
 )]
 pub async fn tenant_feedback(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, tenant, params).await
+    feedback::build_report(&state, &admin.within(tenant), params).await
 }
 
 /// Simulates a tenant's past traffic under different routing policies.
@@ -148,9 +148,10 @@ pub async fn tenant_feedback(
 )]
 pub async fn tenant_replay(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(request): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     replay::run_replay(&state, tenant, request).await
 }

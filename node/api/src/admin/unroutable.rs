@@ -60,10 +60,11 @@ pub struct UnroutableList {
 )]
 pub async fn check(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(UnroutableCheckRequest { policy, agents }): JsonBody<UnroutableCheckRequest, TENANT_MAX_BYTES>,
 ) -> Reply<UnroutableList> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     let (before, there) = routing_config(&state, tenant).await?;
     let policy: Policy = policy.into();
     let mut after = there.clone();

@@ -8,8 +8,9 @@ use engine::http::input::moment;
 use engine::query::feedback::FeedbackRow;
 use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
+use protocol::access::{Identity, QueueScope};
 use routing::contacts::FeedbackKind;
-use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
+use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::report::Ratio;
 use runtime::limits::{FEEDBACK_COMMENTS_MAX, FEEDBACK_HOURS_MAX, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
 use runtime::problem::Problem;
@@ -215,14 +216,15 @@ impl FeedbackReport {
 
 pub(crate) async fn build_report(
     state: &AppState,
-    tenant: TenantId,
+    identity: &Identity,
     params: FeedbackReportParams,
 ) -> Reply<FeedbackReport> {
+    let (tenant, scope) = (identity.tenant, &identity.queues);
     let past = HistoryRange::new(state, tenant, (params.from_ms, params.until_ms), FEEDBACK_HOURS_MAX)?;
     let (mut body, mut read) = (FeedbackReport::default(), 0);
     let take = |heard: FeedbackRow| {
         read += 1;
-        if past.has(heard.started_at_ms) {
+        if past.has(heard.started_at_ms) && scope.covers(heard.queue) {
             body.add(heard, &params);
         }
         let lines = body.lines.len().max(body.trend.len());
@@ -235,11 +237,11 @@ pub(crate) async fn build_report(
     };
     feedback::each(state, tenant, past.ids(), take).await?;
     if body.all.orders > 0 {
-        let of_all = answered(&past, None).await?.into_values().sum();
+        let of_all = answered(&past, scope, None).await?.into_values().sum();
         body.all.conversion = part(body.all.converted, body.all.converted.max(of_all));
         let by = params.by.unwrap_or_default();
         if by != FeedbackGrouping::Topic {
-            let served = answered(&past, Some(by)).await?;
+            let served = answered(&past, scope, Some(by)).await?;
             served
                 .keys()
                 .for_each(|line| _ = body.lines.entry(line.clone()).or_default());
@@ -255,7 +257,11 @@ pub(crate) async fn build_report(
 
 /// Counts the answered conversations in each report group, for use as the denominator of the conversion rate.
 /// Assignments are counted instead when grouping by queue or agent. Groups with a count of 0 are omitted.
-async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Result<BTreeMap<String, u64>, Problem> {
+async fn answered(
+    past: &HistoryRange<'_>,
+    scope: &QueueScope,
+    by: Option<FeedbackGrouping>,
+) -> Result<BTreeMap<String, u64>, Problem> {
     let question = ReportQuery {
         from_ms: past.from_ms,
         until_ms: past.until_ms,
@@ -265,6 +271,7 @@ async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Resu
             agent: by == Some(FeedbackGrouping::Agent),
             channel: by == Some(FeedbackGrouping::Channel),
         },
+        scope: scope.clone(),
         ..ReportQuery::default()
     };
     let lines = past.state.query(past.tenant, query::Report(question)).await?;

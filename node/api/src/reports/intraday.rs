@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::http::input::moment;
 use engine::query::{self, ConversationFilter};
 use engine::{AppState, Reply};
+use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
-use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
+use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::view::Presence;
 use runtime::clock::now_ms;
 use runtime::limits::{DAY_HOURS_MAX, DAY_LONGEST, REPORT_ROWS_READ_MAX};
@@ -95,7 +96,12 @@ impl IntradayWait {
     }
 }
 
-pub(crate) async fn build_report(state: &AppState, tenant: TenantId, params: IntradayParams) -> Reply<IntradayReport> {
+pub(crate) async fn build_report(
+    state: &AppState,
+    identity: &Identity,
+    params: IntradayParams,
+) -> Reply<IntradayReport> {
+    let (tenant, scope) = (identity.tenant, &identity.queues);
     let past = HistoryRange::new(state, tenant, (params.from_ms, params.until_ms), DAY_HOURS_MAX)?;
     let open = |after: Option<ConversationId>| query::Conversations {
         filter: ConversationFilter::All,
@@ -110,7 +116,12 @@ pub(crate) async fn build_report(state: &AppState, tenant: TenantId, params: Int
     all.extend(open);
     let now_ms = now_ms();
     let minutes = MinuteRange(past.from_ms, past.until_ms.min(now_ms));
-    let presences = past.presences().await?;
+    let mut presences = past.presences().await?;
+    if !scope.is_all() {
+        all.retain(|_, wait| scope.contains(wait.queue));
+        let (_, agents) = engine::service::reads::routing_config(state, tenant).await?;
+        presences.retain(|(agent, ..)| agents.get(agent).is_some_and(|settings| scope.has_agent(settings)));
+    }
     Ok(axum::Json(minutes.day(all.into_values().collect(), &presences, now_ms)))
 }
 

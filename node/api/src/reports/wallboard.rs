@@ -1,11 +1,12 @@
 //! The wallboard, a live overview of a tenant's queues and agents. Each node caches a tenant's wallboard for about a
-//! second, and all viewers share the cached copy.
+//! second, and all viewers with the same queues share the cached copy.
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::reports::wallboard::{BoardAgent, BoardCounts, BoardWaiting, WallboardSnapshot};
 use engine::{AppState, query};
+use protocol::access::{Identity, QueueScope};
 use routing::ids::{ConversationId, QueueId, TenantId};
 use routing::report::Metrics;
 use runtime::cache::TtlCache;
@@ -122,7 +123,7 @@ impl Wallboard {
 
 /// A cache of each tenant's wallboard, serialized as JSON. Clones share the same underlying cache.
 #[derive(Clone)]
-pub struct WallboardCache(TtlCache<TenantId, Bytes>);
+pub struct WallboardCache(TtlCache<(TenantId, QueueScope), Bytes>);
 
 impl Default for WallboardCache {
     fn default() -> Self {
@@ -130,17 +131,18 @@ impl Default for WallboardCache {
     }
 }
 
-pub(crate) async fn wallboard_response(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
+pub(crate) async fn wallboard_response(state: &AppState, identity: &Identity) -> Result<Response, Problem> {
     let json = state
         .extension::<WallboardCache>()
         .0
-        .get_or_load(tenant, load(state, tenant))
+        .get_or_load((identity.tenant, identity.queues.clone()), load(state, identity))
         .await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
-async fn load(state: &AppState, tenant: TenantId) -> Result<Bytes, Problem> {
-    let board = state.query(tenant, query::Wallboard { now_ms: now_ms() }).await?;
+async fn load(state: &AppState, identity: &Identity) -> Result<Bytes, Problem> {
+    let (now_ms, scope) = (now_ms(), identity.queues.clone());
+    let board = state.query(identity.tenant, query::Wallboard { now_ms, scope }).await?;
     let body = Wallboard::of(*board, state.backend.metadata().nodes.values().cloned().collect());
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())

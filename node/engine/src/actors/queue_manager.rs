@@ -244,7 +244,8 @@ impl QueueManager {
                 return;
             };
             let names = tenant.queues().map(|queue| (queue.queue, queue.settings.name.clone()));
-            let kpis = with_kpis.then(|| crate::reports::live(tenant, now_ms.max(shared.at_ms())));
+            let kpis = with_kpis
+                .then(|| crate::reports::live(tenant, now_ms.max(shared.at_ms()), &protocol::access::QueueScope::All));
             (names.collect(), kpis)
         };
         let tenant = self.leader.tenant_name(self.tenant);

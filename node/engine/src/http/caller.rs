@@ -188,7 +188,7 @@ async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access)
     Ok(Identity {
         queues: access.scope(),
         fingerprint: access.fingerprint,
-        ..Identity::new(tenant, who, access.permissions)
+        ..Identity::new(tenant, who, access.scope().confine(access.permissions))
     })
 }
 

@@ -129,7 +129,7 @@ impl CustomerRows<'_> {
         }
     }
 
-    fn number(&self, customer: &CustomerId) -> CustomerNumber {
+    pub(super) fn number(&self, customer: &CustomerId) -> CustomerNumber {
         self.decryptor.keys().customer(customer)
     }
 
@@ -240,8 +240,13 @@ impl CustomerRows<'_> {
     /// Returns a page of contacts in an arbitrary but stable order. Merged IDs appear only within their primary
     /// contact.
     pub(crate) fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
+        self.list_after(after.map(|after| self.number(&after)), limit)
+    }
+
+    /// Like [`Self::list`], with a cursor that does not reveal a customer ID.
+    pub(super) fn list_after(&self, after: Option<CustomerNumber>, limit: usize) -> io::Result<Vec<Profile>> {
         let mut from = match after {
-            Some(after) => prefix_end(customer_key(self.tenant, self.number(&after))),
+            Some(after) => prefix_end(customer_key(self.tenant, after)),
             None => self.tenant.0.to_be_bytes().to_vec(),
         };
         let until = (self.tenant.0 + 1).to_be_bytes();

@@ -1,5 +1,6 @@
 //! Queries for reports.
 
+use protocol::access::QueueScope;
 use routing::ids::{ConversationId, Millis};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -19,15 +20,15 @@ impl Report {
     }
 }
 
-/// Returns a tenant's recent KPIs, agent presence counts and queue backlogs.
+/// Returns a tenant's recent KPIs, agent presence counts and queue backlogs, for the queues in a scope.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LiveMetrics;
+pub struct LiveMetrics(pub QueueScope);
 
 impl LiveMetrics {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<LiveReport>, EngineError> {
         let state = replica.state.read();
         let tenant = state.tenant(replica.tenant).ok_or(EngineError::UnknownTenant)?;
-        Ok(Box::new(reports::live(tenant, state.at_ms())))
+        Ok(Box::new(reports::live(tenant, state.at_ms(), &self.0)))
     }
 }
 
@@ -38,12 +39,14 @@ pub struct Wallboard {
     /// The caller's time in Unix milliseconds. It is needed because the log's clock does not advance while the shard is
     /// idle.
     pub now_ms: Millis,
+    /// The queues to show, with their agents.
+    pub scope: QueueScope,
 }
 
 impl Wallboard {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<WallboardSnapshot>, EngineError> {
         let at_ms = replica.state.read().at_ms().max(self.now_ms);
-        replica.with_tenant(|tenant| Box::new(build_wallboard(tenant, at_ms)))
+        replica.with_tenant(|tenant| Box::new(build_wallboard(tenant, at_ms, &self.scope)))
     }
 }
 

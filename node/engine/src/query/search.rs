@@ -6,7 +6,8 @@ pub use self::scan::has_search_terms;
 
 use std::collections::BTreeSet;
 
-use routing::event::ConversationView;
+use protocol::access::QueueScope;
+use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, Seq};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -45,23 +46,40 @@ impl Search {
 /// always included.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchScope {
-    /// The agent who is searching.
-    pub agent: AgentId,
+    /// The agent who is searching, or `None` for an API key.
+    pub agent: Option<AgentId>,
     /// The conversations that the agent is involved in now.
     pub conversations: BTreeSet<ConversationId>,
     /// The IDs of the customers that the agent is currently serving, including merged IDs. The agent may read their
-    /// closed conversations.
+    /// closed conversations in `queues`.
     pub customers: BTreeSet<CustomerId>,
+    /// The queues that the agent or their teams serve.
+    pub queues: QueueScope,
+    /// Whether the agent may read every conversation in `queues`.
+    pub reads_queues: bool,
 }
 
 impl SearchScope {
     /// Returns a scope with only the conversations that were assigned to `agent` when they closed.
     pub fn last_of(agent: AgentId) -> Self {
         Self {
-            agent,
+            agent: Some(agent),
             conversations: BTreeSet::new(),
             customers: BTreeSet::new(),
+            queues: QueueScope::only([]),
+            reads_queues: false,
         }
+    }
+
+    /// Returns whether the conversation is readable as the history of a customer whom the agent is serving.
+    pub fn has_history(&self, view: &ConversationView) -> bool {
+        view.phase == Phase::Closed && self.customers.contains(&view.customer) && self.queues.covers(view.queue)
+    }
+
+    /// Returns whether the agent is involved in the conversation now, or was mentioned in it.
+    pub(super) fn is_involved(&self, view: &ConversationView) -> bool {
+        self.conversations.contains(&view.conversation)
+            || self.agent.is_some_and(|agent| view.features.mentioned.contains(&agent))
     }
 }
 

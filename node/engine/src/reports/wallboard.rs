@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol::access::QueueScope;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::state::{PhaseCounts, Tenant};
 use routing::view::Presence;
@@ -84,12 +85,12 @@ pub struct BoardWaiting {
     pub waited_ms: u64,
 }
 
-/// Builds the wallboard from a tenant's state as of `at_ms`.
-pub fn build_wallboard(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
-    let live = live(tenant, at_ms);
+/// Builds the wallboard from a tenant's state as of `at_ms`, for the queues in `scope` and their agents.
+pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> WallboardSnapshot {
+    let live = live(tenant, at_ms, scope);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
     let mut agents = Vec::new();
-    for view in tenant.agents() {
+    for view in tenant.agents().filter(|view| scope.has_agent(&view.settings)) {
         for queue in view.settings.queues.keys() {
             *available.entry(*queue).or_default() += u32::from(view.presence == Presence::Available);
         }
@@ -112,7 +113,7 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
         longest_wait_ms: first.map(|(since_ms, _)| at_ms.saturating_sub(*since_ms)),
     };
     let (mut queues, mut longest) = (Vec::new(), Vec::new());
-    for view in tenant.queues() {
+    for view in tenant.queues().filter(|view| scope.contains(view.queue)) {
         let oldest = tenant.longest_waiting(view.queue, WALLBOARD_LONGEST_WAITS);
         let available = available.get(&view.queue).copied().unwrap_or_default();
         queues.push(WallboardQueue {
@@ -133,8 +134,14 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
             waited_ms: at_ms.saturating_sub(since_ms),
         })
     };
+    let mut total = counts(tenant.counts(), live.agents[0], longest.first());
+    if !scope.is_all() {
+        total.waiting = queues.iter().map(|queue| queue.counts.waiting).sum();
+        total.offers = queues.iter().map(|queue| queue.counts.offers).sum();
+        total.serving = queues.iter().map(|queue| queue.counts.serving).sum();
+    }
     WallboardSnapshot {
-        counts: counts(tenant.counts(), live.agents[0], longest.first()),
+        counts: total,
         longest: longest
             .iter()
             .take(WALLBOARD_LONGEST_WAITS)

@@ -28,6 +28,13 @@ macro_rules! permissions {
                 }
             }
 
+            /// Returns a sentence that describes what the permission allows.
+            pub const fn description(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $doc.trim_ascii(),)*
+                }
+            }
+
             /// Returns the reason to give to a caller who lacks this permission.
             pub(super) const fn denial(self) -> &'static str {
                 match self {
@@ -223,15 +230,39 @@ pub fn built_in_role(name: &str) -> Option<Permissions> {
 }
 
 /// The queues whose conversations, contacts and reports a caller may see.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum QueueScope {
     /// The caller is not limited by a team.
+    #[default]
     All,
     /// The caller is limited to these queues: those of their teams, and their own.
     Only(Arc<BTreeSet<QueueId>>),
 }
 
 impl QueueScope {
+    /// Returns a scope with only these queues.
+    pub fn only(queues: impl IntoIterator<Item = QueueId>) -> Self {
+        Self::Only(Arc::new(queues.into_iter().collect()))
+    }
+
+    /// Returns the part of `permissions` that has effect within this scope.
+    ///
+    /// Some permissions cannot be confined to queues: a webhook, an API key or a routing rule reaches every
+    /// conversation. They require an unlimited scope.
+    pub fn confine(&self, permissions: Permissions) -> Permissions {
+        use Permission::{AuditRead, CampaignsSend, EventsRead, SecurityWrite, SettingsWrite};
+        let tenant_wide = [SettingsWrite, SecurityWrite, AuditRead, EventsRead, CampaignsSend];
+        match self {
+            Self::All => permissions,
+            Self::Only(_) => tenant_wide.into_iter().fold(permissions, Permissions::without),
+        }
+    }
+
+    /// Returns whether an agent with these settings belongs to a queue in the scope. An unlimited scope has all agents.
+    pub fn has_agent(&self, settings: &routing::settings::AgentSettings) -> bool {
+        self.is_all() || settings.queues.keys().any(|queue| self.contains(*queue))
+    }
+
     /// Returns whether `queue` is in scope.
     pub fn contains(&self, queue: QueueId) -> bool {
         match self {

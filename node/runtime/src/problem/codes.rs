@@ -77,6 +77,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("invalid_value", &[422], No, "A field's value is out of range or in the wrong format."),
     ("invalid_webhook", &[400], No, "The body of a channel provider's webhook request cannot be parsed."),
     ("key_reused", &[409], No, "The idempotency key was already used for a different command."),
+    ("last_owner", &[409], No, "The change would leave the workspace without an enabled owner."),
     ("length_required", &[411], No, "The upload has no `Content-Length` header, or no `Upload-Length` header if it is resumable."),
     ("link_invalid", &[401], No, "The download link has expired or belongs to another file."),
     ("llm_unavailable", &[502], Yes, "The LLM or transcription provider failed or returned an unusable response."),

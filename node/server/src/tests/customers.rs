@@ -17,11 +17,11 @@ async fn rig() -> TestNode {
 
 async fn update_contact(rig: &TestNode, customer: &str, news: Value) -> Value {
     let path = format!("/v1/contacts/{customer}");
-    rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
+    rig.call("PATCH", &path, &supervisor(), news).await.ok()
 }
 
 async fn known(rig: &TestNode, customer: &str) -> Value {
-    rig.get(&format!("/v1/contacts/{customer}"), &agent("aiko")).await.ok()
+    rig.get(&format!("/v1/contacts/{customer}"), &supervisor()).await.ok()
 }
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn contact_updates_are_validated_and_stored() {
         (json!({ "orders": "three" }), "invalid_value"),
     ] {
         let refused = rig
-            .call("PATCH", path, &agent("aiko"), json!({ "fields": fields }))
+            .call("PATCH", path, &supervisor(), json!({ "fields": fields }))
             .await;
         assert_eq!(refused.problem(), (422, code), "{refused:?}");
     }
@@ -109,7 +109,7 @@ async fn contacts_can_be_merged_and_unmerged() {
         )
     };
     let (path, body) = merge("merge", "ann");
-    rig.post(&path, &agent("aiko"), body).await.ok();
+    rig.post(&path, &supervisor(), body).await.ok();
     for id in ["ann", "guest"] {
         let one = known(&rig, id).await;
         assert_eq!(
@@ -133,14 +133,14 @@ async fn contacts_can_be_merged_and_unmerged() {
     }
     let (path, body) = merge("merge", "guest");
     assert_eq!(
-        rig.post(&path, &agent("aiko"), body).await.problem(),
+        rig.post(&path, &supervisor(), body).await.problem(),
         (422, "already_merged")
     );
     let listed = rig.get("/v1/contacts", &supervisor()).await.ok();
     assert_eq!(listed["customers"].as_array().unwrap().len(), 1);
 
     let (path, body) = merge("unmerge", "ann");
-    rig.post(&path, &agent("aiko"), body).await.ok();
+    rig.post(&path, &supervisor(), body).await.ok();
     assert_eq!(
         known(&rig, "guest").await["fields"],
         json!({ "plan": "free", "orders": 2 })

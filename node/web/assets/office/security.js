@@ -4,7 +4,7 @@ import { loading } from "/web/office/agents.js";
 import { call, every, get, hex, names, of, publicAddress, randomBytes, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
 import { button, buttons, copyable, panel, plain, popup, quiet, risky, sideBySide, table, when } from "/web/office/look.js";
-import { t } from "/web/office/words.js";
+import { label, t } from "/web/office/words.js";
 import { make } from "/web/parts.js";
 
 async function showKeys({ root, go, command }) {
@@ -39,13 +39,12 @@ async function showRoles(view) {
   const { root, go, command } = view;
   command(loading());
   const none = (error) => (error.status === 404 ? undefined : Promise.reject(error));
-  const [agents, login, address] = await Promise.all([every("/agents", "agents"), get("/login").catch(none), publicAddress()]);
-  const supervisors = agents.filter(({ settings }) => ["owner", "administrator", "supervisor"].includes(settings.role)).map(({ settings }) => settings.name).sort();
-  const rows = [
-    { role: t("Agent"), rights: t("Their own conversations, and what waits in their queues."), who: t("{} agents", agents.length - supervisors.length) },
-    { role: t("Supervisor"), rights: t("All conversations, the wallboard and reports. No settings."), who: supervisors.join(", ") },
-    { role: t("Administrator"), rights: t("Everything, of all tenants."), who: t("Whoever has a key of auth.admin_keys, in the nodes' configuration.") },
-  ];
+  const [{ roles }, agents, login, address] = await Promise.all([get("/roles"), every("/agents", "agents"), get("/login").catch(none), publicAddress()]);
+  const rows = roles.map(({ name, built_in, permissions }) => ({
+    role: built_in ? label(name) : name,
+    rights: permissions.join(", "),
+    who: t("{} agents", agents.filter(({ settings }) => settings.role === name).length),
+  }));
   const edited = await form("Login", login, view.edited);
   const save = async () => {
     const hidden = (secret) => secret && "…";

@@ -78,9 +78,8 @@ impl SearchScope {
     /// Returns whether the agent may read the conversation. Returns `None` if the caller must check the transcript to
     /// see whether the agent was the last assignee.
     fn has(&self, view: &ConversationView) -> Option<bool> {
-        let is_theirs = self.conversations.contains(&view.conversation)
-            || view.features.mentioned.contains(&self.agent)
-            || (view.phase == Phase::Closed && self.customers.contains(&view.customer));
+        let is_theirs =
+            self.is_involved(view) || self.has_history(view) || (self.reads_queues && self.queues.covers(view.queue));
         match is_theirs {
             true => Some(true),
             false => (view.phase != Phase::Closed).then_some(false),
@@ -260,7 +259,8 @@ impl Search<'_> {
                 None => break,
             }
         }
-        let is_theirs = within.unwrap_or_else(|| reach.is_some_and(|reach| had == Some(Some(reach.agent))));
+        let is_theirs =
+            within.unwrap_or_else(|| reach.is_some_and(|reach| reach.agent.is_some() && had == Some(reach.agent)));
         if missing.contains(&true) || !is_theirs {
             return Ok(None);
         }

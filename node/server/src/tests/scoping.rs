@@ -1,0 +1,186 @@
+//! Tests that queues and teams limit lists, searches, contacts and reports.
+
+use routing::command::Command;
+use routing::ids::QueueId;
+use routing::settings::QueueSettings;
+use serde_json::{Value, json};
+use testing::{AIKO, OWN_TENANT, QUEUE, SUE, TestNode, agent, supervisor};
+
+const PRIVATE: QueueId = QueueId(8);
+
+async fn rig() -> TestNode {
+    let rig = super::rig().await;
+    let settings = QueueSettings::named("private");
+    rig.run(
+        OWN_TENANT,
+        Command::PutQueue {
+            queue: PRIVATE,
+            settings,
+        },
+    );
+    rig
+}
+
+/// Starts a conversation as the supervisor, and returns its path.
+async fn start(rig: &TestNode, customer: &str, queue: QueueId) -> String {
+    let body = json!({
+        "customer": customer, "queues": [queue], "message": {"text": "parcel"},
+        "attributes": {"answer": format!("answer in {queue}")},
+    });
+    let started = rig.post("/v1/conversations", &supervisor(), body).await.ok();
+    format!(
+        "/v1/conversations/{}",
+        started["receipt"]["conversation"].as_str().unwrap()
+    )
+}
+
+async fn closed(rig: &TestNode, customer: &str, queue: QueueId) -> String {
+    let path = start(rig, customer, queue).await;
+    rig.post(&format!("{path}/close"), &supervisor(), json!({})).await.ok();
+    path
+}
+
+/// Reads a list one item at a time, and returns the customer of each item.
+async fn customers(rig: &TestNode, path: &str, field: &str, token: &str) -> Vec<String> {
+    let (mut all, mut cursor) = (Vec::new(), String::new());
+    loop {
+        let page = rig.get(&format!("{path}?limit=1{cursor}"), token).await.ok();
+        let items = page[field].as_array().unwrap().iter();
+        all.extend(items.map(|item| item["customer"].as_str().unwrap().to_owned()));
+        let Some(next) = page["next_cursor"].as_str() else {
+            all.sort();
+            return all;
+        };
+        cursor = format!("&cursor={next}");
+    }
+}
+
+#[tokio::test]
+async fn an_agent_cannot_start_into_other_queues() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    let private = closed(&rig, "hana", PRIVATE).await;
+    let own = closed(&rig, "hana", QUEUE).await;
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let current = start(&rig, "hana", QUEUE).await;
+    rig.offer(current.rsplit('/').next().unwrap(), AIKO);
+    rig.get(&format!("{own}/entries"), &aiko).await.ok();
+    assert_eq!(rig.get(&format!("{private}/entries"), &aiko).await.status, 404);
+    let found = rig.get("/v1/search?text=parcel", &aiko).await;
+    assert!(
+        found.text.contains(&QUEUE.to_string()) && !found.text.contains(&PRIVATE.to_string()),
+        "{found:?}"
+    );
+
+    start(&rig, "ken", PRIVATE).await;
+    let intrusion = json!({"customer": "ken", "message": {"text": "hello"}});
+    assert_eq!(rig.post("/v1/conversations", &aiko, intrusion).await.status, 403);
+}
+
+#[tokio::test]
+async fn an_agent_does_not_see_other_queues_by_history() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    closed(&rig, "hana", PRIVATE).await;
+    closed(&rig, "ken", QUEUE).await;
+    closed(&rig, "ken", PRIVATE).await;
+    assert_eq!(customers(&rig, "/v1/contacts", "customers", &aiko).await, ["ken"]);
+    assert_eq!(
+        customers(&rig, "/v1/contacts/ken/conversations", "conversations", &aiko).await,
+        ["ken"]
+    );
+    for path in ["/v1/contacts/hana", "/v1/contacts/hana/conversations"] {
+        assert_eq!(rig.get(path, &aiko).await.problem(), (404, "unknown_customer"));
+    }
+
+    let address = json!({"add_addresses": [{"channel": "email", "address": "hana@example.org"}]});
+    assert_eq!(
+        rig.call("PATCH", "/v1/contacts/hana", &aiko, address.clone())
+            .await
+            .status,
+        404
+    );
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), address.clone())
+        .await
+        .ok();
+    assert_eq!(rig.call("PATCH", "/v1/contacts/ken", &aiko, address).await.status, 403);
+    let found = rig.get("/v1/contacts?address=hana@example.org", &aiko).await.ok();
+    assert_eq!(found["customers"], json!([]));
+}
+
+#[tokio::test]
+async fn a_team_limits_what_a_supervisor_sees() {
+    let (rig, sue) = (rig().await, supervisor());
+    closed(&rig, "bo", PRIVATE).await;
+    for (customer, queue) in [("al", PRIVATE), ("bo", QUEUE), ("cy", PRIVATE), ("di", QUEUE)] {
+        start(&rig, customer, queue).await;
+    }
+    let base = format!("/v1/admin/tenants/{OWN_TENANT}");
+    rig.admin(
+        "PUT",
+        &format!("{base}/resources/team/support"),
+        Some(json!({"queues": [QUEUE]})),
+    )
+    .await
+    .ok();
+    let limited = json!({"name": "sue", "role": "supervisor", "teams": ["support"]});
+    rig.admin("PUT", &format!("{base}/agents/{SUE}"), Some(limited))
+        .await
+        .ok();
+
+    assert_eq!(
+        customers(&rig, "/v1/conversations", "conversations", &sue).await,
+        ["bo", "di"]
+    );
+    assert_eq!(customers(&rig, "/v1/contacts", "customers", &sue).await, ["bo", "di"]);
+    for path in [
+        "/v1/search?text=parcel",
+        "/v1/reports/live",
+        "/v1/reports/wallboard",
+        "/v1/reports?from_ms=0&until_ms=4000000000000&by=queue&format=csv",
+    ] {
+        let text = rig.get(path, &sue).await.text;
+        assert!(
+            text.contains(&QUEUE.to_string()) && !text.contains(&PRIVATE.to_string()),
+            "{path}: {text}"
+        );
+    }
+    assert_eq!(rig.get("/v1/reports/wallboard", &sue).await.ok()["now"]["waiting"], 2);
+    assert_eq!(
+        rig.post("/v1/contacts/bo/merge", &sue, json!({"merged_id": "al"}))
+            .await
+            .status,
+        404
+    );
+    assert_eq!(
+        rig.call("DELETE", "/v1/contacts/bo", &sue, Value::Null).await.status,
+        403
+    );
+    let elsewhere = json!({"customer": "ed", "queues": [PRIVATE]});
+    assert_eq!(rig.post("/v1/conversations", &sue, elsewhere).await.status, 403);
+}
+
+#[tokio::test]
+async fn address_changes_and_merges_are_audited_without_personal_data() {
+    let (rig, sue) = (rig().await, supervisor());
+    closed(&rig, "hana", QUEUE).await;
+    for change in ["add_addresses", "remove_addresses"] {
+        let body = json!({change: [{"channel": "email", "address": "hana@example.org"}]});
+        rig.call("PATCH", "/v1/contacts/hana", &sue, body).await.ok();
+    }
+    for change in ["merge", "unmerge"] {
+        rig.post(
+            &format!("/v1/contacts/hana/{change}"),
+            &sue,
+            json!({"merged_id": "ken"}),
+        )
+        .await
+        .ok();
+    }
+    let audit = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/audit"), None)
+        .await
+        .text;
+    for action in ["add_address", "remove_address", "merge_contacts", "unmerge_contacts"] {
+        assert!(audit.contains(&format!("\"{action}\"")), "{audit}");
+    }
+    assert!(!audit.contains("hana"), "{audit}");
+}

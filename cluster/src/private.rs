@@ -37,6 +37,33 @@ pub fn create_directory(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)
 }
 
+/// Creates a file with mode 0600 and opens it for reading and writing.
+///
+/// # Errors
+///
+/// Returns an error if the file exists or cannot be created.
+pub fn create_file(path: &Path) -> io::Result<fs::File> {
+    use std::os::unix::fs::OpenOptionsExt as _;
+    fs::OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .mode(FILE)
+        .open(path)
+}
+
+/// Writes a file with mode 0600, replacing any file at `path`.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be written.
+pub fn write_file(path: &Path, contents: &str) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => io::Write::write_all(&mut create_file(path)?, contents.as_bytes()),
+    }
+}
+
 /// Makes a directory accessible only to its owner, if it currently grants any permission to "other" users.
 ///
 /// If this process does not own the directory, the entries inside it are restricted instead. This is common for the

@@ -325,6 +325,17 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// Returns an error if a read or write fails, or if the store has stopped.
     fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()>;
+    /// Deletes the rows whose keys start with `prefix`, and returns the number of rows and runs that it deleted. No run
+    /// may contain keys both with and without the prefix.
+    ///
+    /// The deletion is not replicated, and misses rows that are still queued for writing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a read or write fails, or if the store has stopped or does not support this operation.
+    fn remove_prefix(&self, _shard: ShardId, _table: u8, _prefix: &[u8]) -> io::Result<usize> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Returns the store's size on disk, in bytes.
     fn bytes(&self) -> u64;
     /// Checks that the store has not stopped after a failure.

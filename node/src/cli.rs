@@ -24,6 +24,7 @@ mod report;
 mod start;
 mod status;
 mod tenant;
+mod tenant_lifecycle;
 mod token;
 
 use std::io::{self, Write};

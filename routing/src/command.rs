@@ -777,6 +777,15 @@ pub enum Command {
         before_ms: Millis,
     },
 
+    // ---- tenant lifecycle
+    /// Replaces the tenant's quotas, which are a copy of those in the cluster metadata.
+    SetQuotas {
+        /// The quotas to enforce from now on.
+        quotas: crate::quotas::StateQuotas,
+    },
+    /// Removes the tenant from the shard, with the seeds of its encryption keys. It emits no events.
+    DeleteTenant,
+
     // ---- audit
     /// Records in the audit log that a staff member is about to view someone else's conversation.
     RecordView {

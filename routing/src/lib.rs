@@ -77,6 +77,7 @@ mod known_bugs;
 pub mod limits;
 mod payload;
 pub mod queue_manager;
+pub mod quotas;
 pub mod random;
 pub mod rejection;
 pub mod report;

@@ -107,6 +107,14 @@ pub enum Rejection {
     /// The queue cannot admit the conversation, because it has reached its maximum length or wait time.
     #[error("the queue is full")]
     QueueFull(QueueId),
+    /// The command would take the tenant above a quota that the operator has set.
+    #[error("the workspace has reached its `{quota}` quota of {max}")]
+    QuotaExceeded {
+        /// The name of the quota, such as `agents`.
+        quota: String,
+        /// The quota's value.
+        max: u64,
+    },
     /// A size, count or duration exceeds its limit.
     #[error("{what} is too large: {is} exceeds the limit of {max}")]
     TooLarge {
@@ -225,6 +233,7 @@ impl Rejection {
             Self::NotDue { .. } => "not_due",
             Self::NothingOutstanding => "nothing_outstanding",
             Self::QueueFull(_) => "queue_full",
+            Self::QuotaExceeded { .. } => "quota_exceeded",
             Self::TooLarge { .. } => "too_large",
             Self::Invalid { .. } => "invalid",
             Self::TooLateToReopen { .. } => "too_late_to_reopen",

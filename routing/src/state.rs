@@ -26,6 +26,7 @@ mod draft;
 mod idempotency;
 mod platform;
 mod presence;
+mod quotas;
 mod report;
 mod rows;
 mod snapshot;
@@ -176,6 +177,11 @@ impl State {
         }
         let moment = self.moment();
         let tenant = self.tenants.get_mut(&envelope.tenant).ok_or(Rejection::UnknownTenant)?;
+        if matches!(envelope.command, Command::DeleteTenant) {
+            let (receipt, _) = decide(tenant, moment, envelope, Vec::new())?;
+            self.tenants.remove(&envelope.tenant);
+            return Ok(receipt);
+        }
         if let Some(first) = envelope
             .key
             .as_ref()
@@ -196,6 +202,10 @@ impl State {
             Some(receipt) => receipt,
             None => {
                 let (receipt, changes) = decide(tenant, moment, envelope, told)?;
+                // A timer is proposed again until it fires, so it must not be rejected.
+                if !matches!(envelope.command, Command::Fire { .. }) {
+                    quotas::check(tenant, &changes)?;
+                }
                 told = tenant.commit(changes);
                 receipt
             }
@@ -388,6 +398,12 @@ fn decide(
     let d = &mut draft;
     let receipt = match &envelope.command {
         Command::PutTenant { name } => put::tenant(d, name),
+        Command::SetQuotas { quotas } => {
+            d.changes.quotas = Some(*quotas);
+            Ok(d.receipt())
+        }
+        // The caller removes the tenant.
+        Command::DeleteTenant => Ok(d.receipt()),
         Command::PutQueue { queue, settings } => put::queue(d, *queue, settings),
         Command::RemoveQueue { queue } => put::remove_queue(d, *queue),
         Command::PutSkill { skill, description } => put::skill(d, skill, description),

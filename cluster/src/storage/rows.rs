@@ -531,6 +531,32 @@ impl RowStore for SledRows {
         }
     }
 
+    fn remove_prefix(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<usize> {
+        let prefix = rows_codec::row_key(shard, table, prefix);
+        let mut total = 0;
+        loop {
+            let removed = self.shared.with_sled("kv_erase", |db| {
+                let (mut batch, mut count) = (sled::Batch::default(), 0);
+                for key in db
+                    .scan_prefix(&prefix)
+                    .keys()
+                    .take(limits::ROWS_BATCH_MAX / limits::ROWS_RUN_TYPICAL)
+                {
+                    batch.remove(key?);
+                    count += 1;
+                }
+                if count > 0 {
+                    writer::apply(db, batch, count)?;
+                }
+                Ok(count)
+            })?;
+            if removed == 0 {
+                return Ok(total);
+            }
+            total += removed;
+        }
+    }
+
     fn bytes(&self) -> u64 {
         self.shared.with_sled("kv_size", |db| db.size_on_disk()).unwrap_or(0)
     }

@@ -7,6 +7,7 @@ pub mod calendars;
 pub mod cluster;
 pub mod conversations;
 pub mod customers;
+pub mod encryption;
 pub mod failpoints;
 pub mod feed;
 pub mod history;
@@ -21,6 +22,8 @@ pub mod roles;
 pub mod rule_tester;
 pub mod rules;
 pub mod skills;
+pub mod tenant_export;
+pub mod tenant_lifecycle;
 pub mod tenants;
 pub mod unroutable;
 
@@ -42,7 +45,10 @@ use crate::health::NodeControl;
 pub fn routes() -> OpenApiRouter<AppState> {
     let routes = OpenApiRouter::new()
         .merge(cluster::routes())
+        .merge(encryption::routes())
         .merge(tenants::routes())
+        .merge(tenant_lifecycle::routes())
+        .merge(tenant_export::routes())
         .merge(keys::routes())
         .merge(queues::routes())
         .merge(skills::routes())

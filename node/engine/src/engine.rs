@@ -6,6 +6,7 @@
 pub mod agent_cache;
 mod leader;
 mod redaction;
+pub mod tenants;
 pub(crate) mod why;
 
 use std::sync::Arc;

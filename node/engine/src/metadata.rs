@@ -17,6 +17,7 @@ use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
 use runtime::encryption::WrappedKey;
 use runtime::limits::REQUEST_MAX_BYTES;
+use runtime::quotas::Quotas;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -45,6 +46,11 @@ pub struct ClusterMetadata {
     pub keys: BTreeMap<String, (TenantId, TenantKey)>,
     /// The key that seals each tenant's secrets.
     pub data_keys: BTreeMap<TenantId, WrappedKey>,
+    /// The quotas that the operator has set for individual tenants.
+    pub quotas: BTreeMap<TenantId, Quotas>,
+    /// The deleted tenants, each with the number of its shard. Their IDs cannot be reused, because a replica or a
+    /// backup may still hold their rows.
+    pub deleted: BTreeMap<TenantId, u32>,
     /// The public URL of each node, by node ID.
     pub nodes: BTreeMap<u64, String>,
     /// The IDs of draining nodes. Clients are not redirected to them.
@@ -122,6 +128,18 @@ pub enum MetadataCommand {
         key: WrappedKey,
         /// The key that the tenant is expected to have.
         replaces: Option<WrappedKey>,
+    },
+    /// Replaces a tenant's quotas. Rejected if the tenant is unknown.
+    PutQuotas {
+        /// The tenant to limit.
+        tenant: TenantId,
+        /// The quotas that override the nodes' defaults.
+        quotas: Quotas,
+    },
+    /// Removes a tenant with its keys and accounts, and marks it for removal from its shard.
+    DeleteTenant {
+        /// The tenant to delete.
+        tenant: TenantId,
     },
     /// Records a node's public URL and clears its draining flag.
     PutNode {
@@ -248,6 +266,20 @@ impl ClusterMetadata {
                 MetadataReply::Done
             }
             MetadataCommand::Accounts { tenant, command } => self.change_accounts(tenant, command),
+            MetadataCommand::PutQuotas { tenant, quotas } => {
+                if !self.tenants.contains_key(&tenant) {
+                    return MetadataReply::Refused(Rejection::UnknownTenant);
+                }
+                self.quotas.insert(tenant, quotas);
+                MetadataReply::Done
+            }
+            MetadataCommand::DeleteTenant { tenant } => {
+                if let Some(record) = self.tenants.get(&tenant) {
+                    self.deleted.insert(tenant, record.shard);
+                    self.retain_tenants(|id| id != tenant);
+                }
+                MetadataReply::Done
+            }
             MetadataCommand::PutNode { node, url } => {
                 self.nodes.insert(node, url);
                 self.draining.remove(&node);
@@ -331,7 +363,23 @@ impl ClusterMetadata {
         }
     }
 
+    /// Removes everything that belongs to the tenants for which `keep` returns `false`.
+    fn retain_tenants(&mut self, keep: impl Fn(TenantId) -> bool) {
+        self.quotas.retain(|id, _| keep(*id));
+        self.tenants.retain(|id, _| keep(*id));
+        self.keys.retain(|_, (owner, _)| keep(*owner));
+        self.data_keys.retain(|id, _| keep(*id));
+        self.logins.retain(|id, _| keep(*id));
+        self.staff.retain(|(id, _), _| keep(*id));
+        self.accounts.retain_tenants(keep);
+    }
+
     fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32) -> MetadataReply {
+        if self.deleted.contains_key(&tenant) {
+            return MetadataReply::Refused(Rejection::AlreadyExists {
+                what: format!("a deleted tenant with the ID {tenant}"),
+            });
+        }
         if let Some(place) = self.tenants.get_mut(&tenant) {
             place.name = name;
             return MetadataReply::Placed(place.clone());
@@ -410,6 +458,7 @@ impl MetadataStateMachine {
 
     fn show(&mut self, next: ClusterMetadata) {
         let same_rights = next.keys == self.own.keys
+            && next.deleted.len() == self.own.deleted.len()
             && next.staff == self.own.staff
             && next.accounts.revocations() == self.own.accounts.revocations();
         self.own = Arc::new(next);
@@ -480,12 +529,7 @@ pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn 
     let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(whole)?;
     let mut state = ClusterMetadata::clone(&host.own);
-    state.tenants.retain(|id, _| *id == tenant);
-    state.keys.retain(|_, (owner, _)| *owner == tenant);
-    state.data_keys.retain(|id, _| *id == tenant);
-    state.logins.retain(|id, _| *id == tenant);
-    state.staff.retain(|(id, _), _| *id == tenant);
-    state.accounts.retain_tenants(|id| id == tenant);
+    state.retain_tenants(|id| id == tenant);
     state.accounts.end_all_sessions();
     host.show(state);
     host.snapshot()(to)

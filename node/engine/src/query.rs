@@ -243,6 +243,7 @@ queries! {
         LiveMetrics: Plain -> Box<LiveReport>,
         Wallboard: Plain -> Box<WallboardSnapshot>,
         Feedback: Plain -> FeedbackPage,
+        Usage: Plain -> routing::quotas::StateUsage,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -34,6 +34,7 @@ use runtime::budgets::Budgets;
 use runtime::config::AuthSettings;
 use runtime::egress::Egress;
 use runtime::problem::Problem;
+use runtime::quotas::{QuotaEnforcer, Quotas};
 use runtime::rate_limit::RateLimiter;
 
 use self::backend::{Authenticator, Backend};
@@ -60,6 +61,8 @@ pub struct AppState {
     pub public_url: Arc<str>,
     /// The request rate limits of customers and agents, shared with the WebSocket gateway.
     pub rates: RateLimiter,
+    /// The default quotas of tenants, and the count of each tenant's requests.
+    pub quotas: QuotaEnforcer,
     /// The budgets of anonymous visitors, shared with the WebSocket gateway.
     pub budgets: Budgets,
     /// The evaluator of routing rules. All tenants share it and its cache of compiled rules.
@@ -172,6 +175,25 @@ impl AppState {
             self.backend.refresh_metadata().await?;
         }
         Ok(Some(self.backend.unsealer().resource(tenant, &body)?))
+    }
+
+    /// Returns the quotas that are in effect for a tenant.
+    pub fn tenant_quotas(&self, tenant: TenantId) -> Quotas {
+        self.quotas.effective(self.backend.metadata().quotas.get(&tenant))
+    }
+
+    /// Counts one request against the quota of the tenant as a whole.
+    ///
+    /// # Errors
+    /// Returns `quota_exceeded` (429), with a retry delay, if the tenant has used its quota.
+    pub fn check_request_quota(&self, tenant: TenantId) -> Result<(), runtime::error::EngineError> {
+        let Some(per_second) = self.tenant_quotas(tenant).requests_per_second else {
+            return Ok(());
+        };
+        let taken = self
+            .quotas
+            .take_request(tenant, per_second, tokio::time::Instant::now());
+        taken.inspect_err(runtime::metrics::request_failed)
     }
 
     /// Encrypts a secret with the tenant's data key. Call this before the secret becomes part of a command. The same

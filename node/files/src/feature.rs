@@ -39,6 +39,11 @@ impl Feature for FilesFeature {
         let arguments = (engine.clone(), Arc::clone(&self.files));
         engine
             .workers()
+            .spawn_with("tenant_files", arguments.clone(), |(engine, files)| {
+                crate::deleted_tenants::run(engine, files)
+            });
+        engine
+            .workers()
             .spawn_with("upload_cleanup", arguments, |(engine, files)| {
                 orphans::run(engine, files)
             });

@@ -35,6 +35,7 @@
 //! This crate does not convert files or generate thumbnails. The `routing` crate tracks upload state and quotas, and
 //! the `engine` crate stores the parts that stay in the cluster.
 
+mod deleted_tenants;
 mod feature;
 pub mod orphans;
 pub mod routes;

@@ -51,6 +51,7 @@ impl OrphanedUploads {
 async fn is_settled(core: &dyn CommandExecutor, files: &FileService, whose: &FileRef) -> bool {
     match (core.query(whose.tenant, query::File(whose.file)).await, &files.store) {
         (Ok(None), Some(store)) => store.remove(whose).await.is_ok(),
+        (Err(runtime::error::EngineError::UnknownTenant), _) => true,
         (answer, _) => answer.is_ok(),
     }
 }

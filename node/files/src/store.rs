@@ -145,6 +145,21 @@ impl FileStore {
         metrics::file_store_call("delete", removed.is_ok());
         removed
     }
+
+    /// Deletes all objects of a tenant, and returns their number.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store is unreachable or rejects a request.
+    pub async fn remove_tenant(&self, tenant: routing::ids::TenantId) -> Result<usize> {
+        let objects = self.s3.list_under(&format!("{tenant}/")).await?;
+        for (name, _) in &objects {
+            let removed = self.s3.remove(name).await;
+            metrics::file_store_call("delete", removed.is_ok());
+            removed?;
+        }
+        Ok(objects.len())
+    }
 }
 
 fn name(whose: &FileRef) -> String {

@@ -114,6 +114,9 @@ struct LocalNode {
     child: Option<Child>,
 }
 
+/// The file in a cluster's directory that holds its encryption key. It is generated unless it exists.
+pub const ENCRYPTION_KEY_FILE: &str = "encryption.key";
+
 /// A cluster of child processes, with a client for their admin APIs.
 pub struct LocalCluster {
     options: LocalOptions,
@@ -132,6 +135,7 @@ impl LocalCluster {
         private::create_directory(&options.dir)
             .with_context(|| format!("cannot create the directory {}", options.dir.display()))?;
         let admin_key = load_or_create_secret(&options.dir.join("admin.key"))?;
+        load_or_create_secret(&options.dir.join(ENCRYPTION_KEY_FILE))?;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
         let nodes = options.nodes;
         let mut cluster = Self {
@@ -185,7 +189,7 @@ impl LocalCluster {
             certificates::issue_node(&certificates, NodeId(id), &[place.address.to_string()])
                 .with_context(|| format!("cannot issue a certificate for node {id}"))?;
         }
-        fs::write(self.config_file(id), self.config(id, ports, &place))?;
+        private::write_file(&self.config_file(id), &self.config(id, ports, &place))?;
         let child = None;
         self.nodes.insert(id, LocalNode { ports, place, child });
         Ok(())
@@ -219,7 +223,7 @@ impl LocalCluster {
             true => ports.cluster + 1,
             false => ports::reserve()?.port(),
         };
-        fs::write(self.config_file(id), self.config(id, ports, &place))?;
+        private::write_file(&self.config_file(id), &self.config(id, ports, &place))?;
         let child = None;
         self.nodes.insert(id, LocalNode { ports, place, child });
         self.cluster_address(id)
@@ -276,10 +280,14 @@ admin_keys = [{{ name = "local", key = "{key}" }}]
 # Test receivers listen on loopback or on the nodes' own subnet.
 allow = ["127.0.0.0/8", "::1", "{address}/24"]
 
+[encryption]
+keys = [{{ name = "local", key_file = {encryption_key:?} }}]
+
 [log]
 filter = "{log}"
 {more}
 "#,
+            encryption_key = dir.join(ENCRYPTION_KEY_FILE),
             authority = dir.join("certs/ca.pem"),
             certificate = dir.join(format!("certs/node-{id}.pem")),
             private = dir.join(format!("certs/node-{id}.key")),
@@ -665,7 +673,7 @@ pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
         Ok(secret) => Ok(secret.trim().to_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let secret = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-            fs::write(file, &secret)?;
+            private::write_file(file, &secret)?;
             Ok(secret)
         }
         Err(error) => Err(error),

@@ -25,5 +25,5 @@ mod launcher;
 pub mod ledger;
 mod scrape;
 
-pub use launcher::{LocalCluster, LocalOptions, NodeSetup, Ports, load_or_create_secret};
+pub use launcher::{ENCRYPTION_KEY_FILE, LocalCluster, LocalOptions, NodeSetup, Ports, load_or_create_secret};
 pub use scrape::{Scrape, Spread};

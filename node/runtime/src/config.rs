@@ -226,6 +226,8 @@ pub struct NodeConfig {
     pub limits: LimitSettings,
     /// The operator's keys that protect tenants' secrets. The first one encrypts, and all of them decrypt.
     pub encryption_keys: Vec<AdminKey>,
+    /// The default quotas of tenants.
+    pub quotas: crate::quotas::Quotas,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
     /// The private destinations that tenants may configure (`egress.allow`).

@@ -52,6 +52,12 @@ pub enum EngineError {
         "this node cannot decrypt the tenant's secrets; the operator must add the missing key to `encryption.keys`"
     )]
     EncryptionKeyUnavailable,
+    /// The tenant as a whole sends more requests than its quota allows. The request had no effect.
+    #[error("the workspace has reached its `requests_per_second` quota; try again in {retry_after_ms} ms")]
+    RequestQuotaExceeded {
+        /// The suggested delay before retrying, in milliseconds.
+        retry_after_ms: u64,
+    },
 }
 
 /// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
@@ -85,6 +91,7 @@ impl EngineError {
             Self::DiskFull => "disk_full",
             Self::NotSwitchedOn { .. } => "feature_not_enabled",
             Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
+            Self::RequestQuotaExceeded { .. } => "quota_exceeded",
         }
     }
 
@@ -107,7 +114,7 @@ impl EngineError {
             Self::UnknownTenant => 404,
             Self::NotSwitchedOn { .. } => 409,
             Self::NoLeader | Self::Stopping | Self::EncryptionKeyUnavailable => 503,
-            Self::Overloaded { .. } => 429,
+            Self::Overloaded { .. } | Self::RequestQuotaExceeded { .. } => 429,
             Self::OutcomeUnknown => 504,
             Self::Internal(_) => 500,
             Self::DiskFull => 507,

@@ -189,7 +189,11 @@ fn for_address(value: &Value) -> Value {
 /// Returns a message if the body exceeds the limit or cannot be read completely.
 pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
-    while let Some(more) = answer.chunk().await.map_err(|error| EgressError::from(error).to_string())? {
+    while let Some(more) = answer
+        .chunk()
+        .await
+        .map_err(|error| EgressError::from(error).to_string())?
+    {
         content.extend_from_slice(&more);
         if content.len() > most {
             return Err(format!("the HTTP response is larger than {most} bytes"));

@@ -35,6 +35,7 @@ pub mod logging;
 pub mod metrics;
 pub mod next_format;
 pub mod problem;
+pub mod quotas;
 pub mod rate_limit;
 pub mod s3;
 pub mod secrets;

@@ -251,12 +251,19 @@ pub fn tenant_commands(tenant: &str, commands: u64) {
 }
 
 /// Counts a valid request that failed because of a server-side condition, such as a missing leader or a full disk.
-/// Other errors are ignored.
+/// An exceeded quota has its own counter. Other errors are ignored.
 pub fn request_failed(error: &EngineError) {
     use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
     if let NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_) = error {
         counter!("kaiwa_requests_failed_total", "reason" => error.code()).increment(1);
+    } else if error.code() == "quota_exceeded" {
+        counter!("kaiwa_quota_rejections_total").increment(1);
     }
+}
+
+/// Counts a deleted tenant.
+pub fn tenant_deleted() {
+    counter!("kaiwa_tenants_deleted_total").increment(1);
 }
 
 /// Counts a bot's completed turn in a conversation, by outcome: `answered`, `handoff`, `closed` or `failed`.

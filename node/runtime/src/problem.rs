@@ -137,7 +137,9 @@ impl From<EngineError> for Problem {
         }
         let mut problem = Self::new(status, error.code(), error.to_string());
         problem.retry_after_ms = match error {
-            EngineError::Overloaded { retry_after_ms } => Some(retry_after_ms.max(10)),
+            EngineError::Overloaded { retry_after_ms } | EngineError::RequestQuotaExceeded { retry_after_ms } => {
+                Some(retry_after_ms.max(10))
+            }
             EngineError::NoLeader => Some(100),
             EngineError::OutcomeUnknown => Some(50),
             EngineError::Stopping => Some(500),

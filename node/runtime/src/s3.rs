@@ -139,11 +139,20 @@ impl S3 {
     /// # Errors
     /// Fails if the store is unreachable, rejects the request or returns an invalid listing.
     pub async fn list(&self) -> Result<Vec<(String, u64)>> {
+        self.list_under("").await
+    }
+
+    /// Lists the objects whose names start with `start`, like [`Self::list`].
+    ///
+    /// # Errors
+    /// Fails if the store is unreachable, rejects the request or returns an invalid listing.
+    pub async fn list_under(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        let prefix = format!("{}{start}", self.prefix);
         let (mut found, mut next) = (Vec::new(), None::<String>);
         loop {
             let url = || {
                 let mut list = self.bucket.list_objects_v2(Some(&self.credentials));
-                list.with_prefix(self.prefix.as_str());
+                list.with_prefix(prefix.as_str());
                 if let Some(token) = &next {
                     list.with_continuation_token(token.as_str());
                 }

@@ -319,6 +319,7 @@ fn routers(
         token_claims: (&config.auth).into(),
         public_url: config.auth.public_url.as_str().into(),
         rates: settings.rates.clone(),
+        quotas: runtime::quotas::QuotaEnforcer::new(config.quotas),
         classifier: Arc::default(),
         egress: reloader.egress.clone(),
         extensions: Arc::new(extensions),

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::engine::agent_cache;
+use engine::engine::{agent_cache, tenants};
 use engine::metadata::MetadataCommand;
 use engine::{Engine, placement};
 use gateway::listener::TlsCertificateStore;
 use runtime::certificate::{BETWEEN_NODES, CertificateMonitor, FOR_CLIENTS};
 use runtime::config::NodeConfig;
+use runtime::quotas::QuotaEnforcer;
 
 use crate::reload::{self, Reloader};
 
@@ -33,6 +34,10 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
         placement::run(engine, replace_after)
     });
     workers.spawn_with("agent_cache", engine.clone(), agent_cache::run);
+    let quotas = QuotaEnforcer::new(config.quotas);
+    workers.spawn_with("tenants", (engine.clone(), quotas), |(engine, quotas)| {
+        tenants::run(engine, quotas)
+    });
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)

@@ -336,6 +336,13 @@ async fn check_location(
 
 async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
+    if secret.is_none() {
+        // A closed standard error must not prevent the backup.
+        let _ = io::Write::write_all(
+            &mut io::stderr(),
+            b"warning: this backup is not encrypted, so anyone who can read it can read all conversations; set KAIWA_BACKUP_KEY to encrypt it\n",
+        );
+    }
     let files = store.files().await?;
     let owners = check_location(&store, &files, secret, full).await?;
     let (holders, cluster) = holders(admins).await?;

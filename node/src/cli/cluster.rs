@@ -65,6 +65,13 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
+    /// Encrypt all tenants' data keys with the first key in `encryption.keys`, and list the keys that are still in use.
+    ///
+    /// Every node must have that key beforehand.
+    RotateKey {
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
     /// Prepare a node for shutdown. The node that receives the request transfers leadership of its shards to other
     /// nodes and stops serving clients
     Drain {
@@ -138,9 +145,30 @@ pub(super) fn run(command: ClusterCommand) -> Result<(), CliError> {
     }
 }
 
+async fn rotate_key(admin: &AdminArgs) -> Result<(), CliError> {
+    let result = Admin::new(admin)?
+        .call(Method::POST, "/v1/admin/cluster/rotate-key", None)
+        .await?;
+    print_line(&format!(
+        "data keys encrypted with {}: {}",
+        result["primary"], result["rewrapped"]
+    ));
+    for (name, tenants) in result["keys_in_use"].as_object().into_iter().flatten() {
+        print_line(&format!("tenants that need the key {name:?}: {tenants}"));
+    }
+    match result["unavailable"].as_array().filter(|tenants| !tenants.is_empty()) {
+        Some(_) => Err(CliError::Failed(anyhow::anyhow!(
+            "this node lacks the key of these tenants: {}; add it to `encryption.keys` and run the command again",
+            result["unavailable"]
+        ))),
+        None => Ok(()),
+    }
+}
+
 async fn change(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Init(args) => init(&args).await,
+        ClusterCommand::RotateKey { admin } => rotate_key(&admin).await,
         ClusterCommand::AddNode { id, address, admin } => {
             let body = json!({ "id": id, "address": reached_at(&address)?.to_string() });
             Admin::new(&admin)?

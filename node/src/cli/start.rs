@@ -38,9 +38,10 @@ pub(super) fn run(args: &StartArgs) -> Result<(), CliError> {
 }
 
 fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
-    std::fs::create_dir_all(dir)?;
+    ::cluster::private::create_directory(dir)?;
     let data_dir = json!(dir.canonicalize()?.join("node").to_string_lossy());
     let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+    let encryption_key = runtime::secrets::random_secret();
     let text = format!(
         "# Written by `kaiwa start`. Run `kaiwa config default` to see all settings.\n\n\
          [node]\nid = 1\ndata_dir = {data_dir}\n\n\
@@ -49,10 +50,12 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
          [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\n\
          # Tenants can use only public addresses. Uncomment this to reach services on this machine.\n\
          # [egress]\n# allow = [\"127.0.0.0/8\", \"::1\"]\n\n\
+         # Keep a copy of this key. A backup cannot be used without it.\n\
+         [encryption]\nkeys = [{{ name = \"first\", key = \"{encryption_key}\" }}]\n\n\
          [limits]\nconnections = 10000\n\n\
          [log]\nfilter = \"warn,openraft=error\"\n"
     );
-    std::fs::write(file, text)
+    ::cluster::private::write_file(file, &text)
 }
 
 /// Waits for the node to start, initializes the cluster on the first run, and prints a link to the admin console.

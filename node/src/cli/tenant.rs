@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
-use super::{CliError, block_on, counted, print_json, print_line, read_file};
+use super::{CliError, block_on, counted, print_json, print_line, read_file, tenant_lifecycle};
 use policy::diff::Change;
 use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::resources::{KINDS, Kind};
@@ -56,6 +56,39 @@ pub(super) enum TenantCommand {
         /// Tenant name or ID (`ten_…`)
         #[arg(value_name = "TENANT")]
         tenant: String,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Show a tenant's quotas and usage, or change its quotas
+    Quotas {
+        /// Tenant name or ID (`ten_…`)
+        #[arg(value_name = "TENANT")]
+        tenant: String,
+        /// Quota to change, such as `agents=50`, or `agents=default` for the cluster's default. Repeat for each quota
+        #[arg(long, value_name = "NAME=VALUE")]
+        set: Vec<String>,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Write all of a tenant's data except secrets and file contents to a file, as newline-delimited JSON
+    Dump {
+        /// Tenant name or ID (`ten_…`)
+        #[arg(value_name = "TENANT")]
+        tenant: String,
+        /// File to create. It must not exist
+        #[arg(long, value_name = "FILE")]
+        output: PathBuf,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Permanently delete a tenant and all of its data
+    Delete {
+        /// Tenant name or ID (`ten_…`)
+        #[arg(value_name = "TENANT")]
+        tenant: String,
+        /// Name of the tenant, as a confirmation
+        #[arg(long, value_name = "NAME")]
+        confirm: String,
         #[command(flatten)]
         admin: AdminArgs,
     },
@@ -102,7 +135,26 @@ pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
         TenantCommand::Show { tenant, admin } => block_on(show(tenant.as_deref(), &admin))?,
         TenantCommand::Export { tenant, admin } => block_on(export(&tenant, &admin))?,
         TenantCommand::DiskUsage { admin } => block_on(disk(&admin))?,
+        TenantCommand::Quotas { tenant, set, admin } => block_on(async {
+            let (admin, tenant) = connect(&admin, &tenant).await?;
+            tenant_lifecycle::quotas(&admin, &tenant, &set).await
+        })?,
+        TenantCommand::Dump { tenant, output, admin } => block_on(async {
+            let (admin, tenant) = connect(&admin, &tenant).await?;
+            tenant_lifecycle::dump(&admin, &tenant, &output).await
+        })?,
+        TenantCommand::Delete { tenant, confirm, admin } => block_on(async {
+            let (admin, tenant) = connect(&admin, &tenant).await?;
+            tenant_lifecycle::delete(&admin, &tenant, &confirm).await
+        })?,
     }
+}
+
+/// Returns a client for the admin API, and the ID of the tenant with the given name or ID.
+async fn connect(args: &AdminArgs, tenant: &str) -> Result<(Admin, String), CliError> {
+    let admin = Admin::new(args)?;
+    let id = named(&admin, tenant).await?.id.to_string();
+    Ok((admin, id))
 }
 
 pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {

@@ -13,7 +13,9 @@ impl TestNode {
 
     /// Adds an HTTP channel account named `pigeon` to [`OWN_TENANT`]. The node must include the channels feature.
     pub async fn with_pigeons(&self) {
-        self.resource("secret", "key", json!({"value": "the-gateway-secret"})).await.ok();
+        self.resource("secret", "key", json!({"value": "the-gateway-secret"}))
+            .await
+            .ok();
         let pigeon = json!({"channel": "web_chat", "http": {
             "secrets": {"key": "key"}, "country": "81",
             "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},

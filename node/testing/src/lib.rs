@@ -615,6 +615,7 @@ impl TestNode {
             token_claims: (&auth).into(),
             public_url: PUBLIC_URL.into(),
             rates: RateLimiter::new(1_000, 10_000),
+            quotas: runtime::quotas::QuotaEnforcer::default(),
             budgets: runtime::budgets::Budgets::new(&[]),
             classifier: Arc::default(),
             egress: runtime::egress::Egress::allowing_loopback(),

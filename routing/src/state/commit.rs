@@ -22,6 +22,9 @@ impl Tenant {
     /// first, in their original order, followed by those derived from the changed rows.
     pub(crate) fn commit(&mut self, mut changes: Changes) -> Vec<Event> {
         let mut events = std::mem::take(&mut changes.events);
+        if let Some(quotas) = changes.quotas {
+            self.stored.quotas = quotas;
+        }
         for item in events.iter().filter_map(|event| {
             if let Event::Agent(item) = event {
                 Some(item)

@@ -66,6 +66,7 @@ pub(crate) struct Changes {
     pub(super) uploads: Vec<(FileId, Option<Upload>)>,
     /// The new total size of the tenant's files in bytes, if it changed.
     pub(super) files_bytes: Option<u64>,
+    pub(super) quotas: Option<crate::quotas::StateQuotas>,
     pub(super) keys: Vec<KeyChange>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,

@@ -65,6 +65,7 @@ struct TenantHeader {
     audit: Arc<AuditChain>,
     uploads: Arc<BTreeMap<FileId, Upload>>,
     files_bytes: u64,
+    quotas: crate::quotas::StateQuotas,
     mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
     // The number of frames of each kind that follow.
@@ -119,6 +120,7 @@ impl CapturedState {
                 audit: stored.audit.clone(),
                 uploads: stored.uploads.clone(),
                 files_bytes: stored.files_bytes,
+                quotas: stored.quotas,
                 mentions: stored.mentions.clone(),
                 next_outbound_ms: stored.next_outbound_ms.clone(),
                 resources: stored.resources.len() as u64,
@@ -444,6 +446,7 @@ impl FrameReader<'_> {
             audit: header.audit,
             uploads: header.uploads,
             files_bytes: header.files_bytes,
+            quotas: header.quotas,
             mentions: header.mentions,
             next_outbound_ms: header.next_outbound_ms,
             resources,

@@ -127,6 +127,10 @@ impl RowStore for ReopenedRows {
         self.rows()?.forget_runs(shard, table, from, until)
     }
 
+    fn remove_prefix(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<usize> {
+        self.rows()?.remove_prefix(shard, table, prefix)
+    }
+
     fn bytes(&self) -> u64 {
         self.rows().map_or(0, |rows| rows.bytes())
     }

@@ -233,16 +233,22 @@ impl FromRequestParts<AppState> for Caller {
 /// Counts one request against the caller's rate limit.
 ///
 /// # Errors
-/// Returns `rate_limited` (429), with a retry delay, if the limit is exceeded.
+/// Returns `rate_limited` (429), with a retry delay, if the limit is exceeded, and `quota_exceeded` (429) if the
+/// tenant as a whole sends too many requests.
 pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Problem> {
-    state.rates.of(identity).take(Instant::now()).map_err(|retry_after_ms| {
-        metrics::rate_limited("requests");
-        let detail = "too many requests; the rate limit is shared by all of your connections";
-        Problem {
-            retry_after_ms: Some(retry_after_ms),
-            ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
-        }
-    })
+    state
+        .rates
+        .of(identity)
+        .take(Instant::now())
+        .map_err(|retry_after_ms| {
+            metrics::rate_limited("requests");
+            let detail = "too many requests; the rate limit is shared by all of your connections";
+            Problem {
+                retry_after_ms: Some(retry_after_ms),
+                ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
+            }
+        })?;
+    Ok(state.check_request_quota(identity.tenant)?)
 }
 
 impl FromRequestParts<AppState> for Staff {

@@ -57,6 +57,16 @@ impl Skills {
     }
 }
 
+/// Returns how much of its quotas the tenant uses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Usage;
+
+impl Usage {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<routing::quotas::StateUsage, EngineError> {
+        replica.with_tenant(routing::state::Tenant::usage)
+    }
+}
+
 /// Returns the rules and resources that determine a new conversation's queues, priority and retention period.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rules;

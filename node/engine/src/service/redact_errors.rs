@@ -162,6 +162,8 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::FinishFile { .. }
         | Command::RemoveFile { .. }
         | Command::InitializeKeys { .. }
+        | Command::SetQuotas { .. }
+        | Command::DeleteTenant
         | Command::Erase { .. }
         | Command::PurgeBefore { .. }
         | Command::RecordChange { .. }

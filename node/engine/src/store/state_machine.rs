@@ -92,6 +92,14 @@ impl StateMachine for ShardStateMachine {
         let rows = rows(&events, batch.index, &state, &mut self.encryptor);
         // Publish under the lock, so that a reader of the state at an index receives every later event.
         self.feed.publish(batch.index, events);
+        if decoded
+            .iter()
+            .any(|envelope| matches!(envelope.command, Command::DeleteTenant))
+        {
+            // Restarting the actors from the state stops all those of the deleted tenant.
+            self.feed.restored_at(batch.index);
+            self.encryptor.keys_changed();
+        }
         drop(state);
         if of_agents {
             self.rights.grow();

@@ -71,6 +71,9 @@ impl CommandExecutor for NodeBackend {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> BoxFuture<'b, Result<Receipt, EngineError>> {
+        if let Err(error) = self.state.check_request_quota(tenant) {
+            return Box::pin(std::future::ready(Err(error)));
+        }
         Box::pin(self.engine.command(tenant, key, command))
     }
 

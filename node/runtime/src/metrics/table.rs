@@ -333,6 +333,11 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_unseal_failures_total",
         "Failures to decrypt a tenant's secret, by reason: key_unavailable, corrupt.",
     ),
+    counter(
+        "kaiwa_quota_rejections_total",
+        "Requests rejected because a tenant reached a quota.",
+    ),
+    counter("kaiwa_tenants_deleted_total", "Tenants deleted through this node."),
     gauge("kaiwa_draining", "1 while the node is draining."),
     counter(
         "kaiwa_config_reloads_total",

@@ -16,6 +16,7 @@ use crate::files::Upload;
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
+use crate::quotas::StateQuotas;
 use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
@@ -72,6 +73,7 @@ pub(crate) struct TenantRows {
     pub uploads: Arc<BTreeMap<FileId, Upload>>,
     /// The total size in bytes of the tenant's files, including incomplete uploads.
     pub files_bytes: u64,
+    pub quotas: StateQuotas,
     /// Each agent's unread mentions, oldest first.
     pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     /// The earliest time at which the next outbound campaign message may be sent, keyed by the queue that receives the

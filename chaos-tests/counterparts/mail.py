@@ -250,15 +250,19 @@ def story(cluster, servers, say):
     servers.write("Where is my order?", to=FETCHED, subject="An order")
     cluster.accept()
     say("an email is fetched over IMAP")
-    with cluster.visitor("Do you ship to Osaka?", email=CUSTOMER):
+    with cluster.visitor("Do you ship to Osaka?", email=CUSTOMER, subject="Typed by the visitor"):
         chat = cluster.accept()
     until("the customer is marked as absent", lambda: not cluster.ask("GET", f"/v1/conversations/{chat}")["customer_present"])
     before = len(servers.came())
     cluster.say(chat, "We do.")
     until("the reply arrives by email", lambda: len(servers.came()) > before)
+    assert servers.came()[-1]["subject"] == "Re: The shop", servers.came()[-1]["subject"]
     servers.write("Great!", answers=servers.came()[-1])
-    until("the customer's email reply joins the same conversation", lambda: [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?", "Great!"])
-    say("a chat continues by email, in both directions, after the customer leaves")
+    continued = cluster.accept()
+    assert [one.strip() for one in cluster.heard(continued)] == ["Great!"]
+    assert cluster.ask("GET", f"/v1/conversations/{continued}")["attributes"]["staff.in_reply_to"] == chat
+    assert [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?"]
+    say("a chat continues by email after the visitor leaves, in a conversation that the visitor cannot read")
 
 
 def late(cluster, servers, conversation):

@@ -176,7 +176,7 @@ class Story:
     def waiting(self):
         hana, ken, mia, cluster = self.hana, self.ken, self.mia, self.cluster
         first, second = self.calls(hana, 100), self.calls(ken, 100)
-        assert self.view(first)["customer"] == "hana"
+        assert self.view(first)["customer"] == f"unverified:voice:{HANA}"
         for phone, sound in ((hana, "music"), (hana, "position-1"), (hana, "callback-offer"), (ken, "position-2")):
             phone.hears(sound, since=0)
         with Gaps(hana, ken) as gaps:
@@ -354,7 +354,7 @@ class Story:
 
     def mails(self, call):
         self.edge.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{self.edge.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")
-        self.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {}, self.tokens["mia"])
+        self.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {"address": "hana@home.test"}, self.tokens["mia"])
         (file,) = until("the email arrives", lambda: list(self.edge.folder.glob("mails/new/*")), 90)
         mail = email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
         assert "hana@home.test" in mail["To"] and "hums: hana mia" in mail.get_body("plain").get_content(), mail
@@ -400,10 +400,10 @@ class Story:
                    f"--static-auth-secret={SECRET}", "--realm=shop", "--allow-loopback-peers", "--no-cli", "--no-tls", "--no-dtls", "--log-file=stdout",
                    "--pidfile=coturn.pid", "--db=coturn.db", "--min-port=31001", "--max-port=32000")
         hum(edge.folder / "desk.wav", "desk", 100)
-        token = cluster.token("customer", "hana")
-        said = {"channel": "web_chat", "message": {"text": "Where is my teapot?"}}
-        chat = cluster.ask("POST", "/v1/conversations", said, token)["conversation"]["conversation"]
-        cluster.ask("POST", f"/v1/conversations/{chat}/close", {}, token)
+        # A caller ID leads only to the history of its unverified contact.
+        said = {"channel": "web_chat", "customer": f"unverified:voice:{HANA}", "message": {"text": "Where is my teapot?"}}
+        chat = cluster.ask("POST", "/v1/conversations", said)["conversation"]["conversation"]
+        cluster.ask("POST", f"/v1/conversations/{chat}/close", {})
         nodes = [f"http://127.0.0.1:{node.api}" for node in cluster.nodes]
         given = {"nodes": nodes, "tenant": cluster.tenant, "agent": self.tokens["aiko"], "site": edge.site, "voice": str(edge.folder / "desk.wav")}
         shots = ["--shots", os.environ["VOICE_SHOTS"]] if "VOICE_SHOTS" in os.environ else []

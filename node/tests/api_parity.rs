@@ -220,7 +220,11 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let second = second.unwrap()["id"].clone();
 
     let hello = json!({"message": {"text": "hello"}, "attributes": {"topic": "delivery"}});
-    let visitor = token("k", Role::Customer, "a visitor");
+    let widget = json!({"origins": ["https://shop.example"]});
+    nodes.admin(Method::PUT, "resources/widget/site", Some(widget)).await;
+    let path = format!("widgets/{}/site", super::real_nodes::TENANT);
+    let (_, issued) = nodes.call(Method::POST, &path, "", Some(&json!({}))).await;
+    let visitor = issued["token"].as_str().unwrap().to_owned();
     let (_, started) = nodes.call(Method::POST, "conversations", &visitor, Some(&hello)).await;
     let was = json!({"visitor": visitor});
     let identified = nodes.call(Method::POST, "me/identify", &of("ann"), Some(&was)).await;
@@ -294,7 +298,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
 
     let document = chat.nodes.call(Method::GET, "../openapi.json", "", None).await.1;
     let kinds = &document["components"]["schemas"]["EntryContent"]["discriminator"]["mapping"];
-    let all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
+    let mut all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
+    // Only inbound email produces this kind, and these nodes receive none.
+    all.remove("sender");
     assert_eq!(all, chat.kinds, "every kind of entry is compared");
     chat.nodes
 }

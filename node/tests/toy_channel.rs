@@ -128,7 +128,7 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
     let boss = token("k", Role::Supervisor, "boss");
     let (_, page) = nodes.call(Method::GET, "conversations", &boss, None).await;
     let conversation = &page["conversations"][0];
-    assert_eq!(conversation["customer"], "pigeon:hana", "{page}");
+    assert_eq!(conversation["customer"], "channel:pigeon:hana", "{page}");
     let path = format!(
         "conversations/{}/entries",
         conversation["conversation"].as_str().unwrap()

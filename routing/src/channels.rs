@@ -24,6 +24,12 @@ pub const AUTOMATIC: &str = "automatic";
 /// The conversation attribute that holds the email address that a web chat customer provided.
 pub const EMAIL: &str = "email";
 
+/// The conversation attribute that holds the email address that staff chose when they started the conversation.
+pub const RECIPIENT: &str = "staff.recipient";
+
+/// The conversation attribute that holds the ID of the conversation that the first email replied to but could not join.
+pub const IN_REPLY_TO: &str = "staff.in_reply_to";
+
 /// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";
 

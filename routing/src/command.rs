@@ -840,6 +840,8 @@ pub enum Command {
     ReceiveMessage {
         /// The sender's address and the channel account that received the message.
         from: ChannelAddress,
+        /// What is known about the sender, or `None` if the channel's provider vouches for their address.
+        claim: Option<Box<crate::verification::SenderClaim>>,
         /// The hash of the provider's message ID, which is used to detect redeliveries.
         provider: ProviderId,
         /// The conversation that the message replies to, if the message identifies one.
@@ -987,6 +989,12 @@ pub enum Author {
     External {
         /// The participant's name, which is unique within the conversation.
         name: String,
+    },
+    /// Someone who wrote into an email thread without being its customer or a participant, such as a Cc recipient. Only
+    /// staff see what they write.
+    ThirdParty {
+        /// The address that they wrote from.
+        address: String,
     },
 }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::payload::{Principal, Value};
+use crate::verification::VerificationSource;
 
 /// A change to a customer's contact record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,8 @@ pub enum ContactUpdate {
         address: String,
         /// Whether the address belongs to the customer. `false` removes it.
         theirs: bool,
+        /// The source of the address, which determines whether it is verified.
+        source: VerificationSource,
     },
     /// Merges another customer ID into this contact, or undoes such a merge. While the IDs are merged, the contact's
     /// profile includes the data recorded under both.

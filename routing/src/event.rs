@@ -463,6 +463,17 @@ pub enum EntryKind {
         /// The conversation's new assignee.
         agent: AgentId,
     },
+    /// The real sender of an inbound email. This entry is hidden from the customer.
+    Sender {
+        /// The sequence number of the message.
+        of: Seq,
+        /// The address in the `From` header.
+        address: String,
+        /// The source of `address`, which determines whether it is verified.
+        source: crate::verification::VerificationSource,
+        /// The address in the `Reply-To` header, if it differs. It is never verified.
+        reply_to: Option<String>,
+    },
 }
 
 impl Role {
@@ -516,7 +527,10 @@ impl EntryKind {
             | Self::Rated { .. }
             | Self::Identified { .. }
             | Self::TookOver { .. }
+            | Self::Sender { .. }
             | Self::Undelivered { .. } => false,
+            Self::File { name, .. } if name == crate::files::ORIGINAL_EMAIL => false,
+            Self::Message { author, .. } | Self::File { author, .. } => !matches!(author, Author::ThirdParty { .. }),
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
             _ => true,
         }

@@ -11,6 +11,10 @@ use crate::ids::{ConversationId, FileId, Millis};
 use crate::limits;
 use crate::payload::Principal;
 
+/// The name of the attachment that holds a complete inbound email, including its headers. Only staff can access it, and
+/// no other file is stored under this name.
+pub const ORIGINAL_EMAIL: &str = "mail.eml";
+
 /// A chunk of file content. It serializes as a byte string, and `Debug` prints only its length.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Blob(pub Arc<[u8]>);
@@ -91,6 +95,8 @@ pub struct FileHead {
     pub at_ms: Millis,
     /// Whether the content is in an external file store instead of in the cluster.
     pub elsewhere: bool,
+    /// Whether the file is hidden from the customer, as its transcript entry is.
+    pub staff_only: bool,
 }
 
 /// Returns the byte offset of each stored chunk of a file, given the file's size in `bytes`. Every chunk but the last

@@ -87,5 +87,6 @@ pub mod settings;
 pub mod simulation;
 pub mod state;
 pub mod turn;
+pub mod verification;
 pub mod view;
 mod violation;

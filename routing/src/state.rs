@@ -655,6 +655,7 @@ fn decide(
         Command::RequestHuman { conversation } => handoff::request(d, *conversation),
         Command::ReceiveMessage {
             from,
+            claim,
             provider,
             thread,
             continues_recent,
@@ -680,6 +681,7 @@ fn decide(
             let (provider, thread, continues_recent) = (*provider, *thread, *continues_recent);
             let came = inbound::Received {
                 from,
+                claim: claim.as_deref(),
                 provider,
                 thread,
                 continues_recent,

@@ -16,6 +16,7 @@ use engine::service::scope;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::Identity;
+use protocol::attribute::origin::Verification;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
@@ -25,6 +26,7 @@ use routing::contacts::ContactUpdate;
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::keys::CustomerNumber;
+use routing::verification::VerificationSource;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -55,6 +57,17 @@ pub struct CustomerAddress {
     pub address: String,
 }
 
+/// One of a contact's addresses, with its verification.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ContactAddress {
+    /// The channel to which the address belongs.
+    pub channel: String,
+    /// The normalized address.
+    pub address: String,
+    /// Whether the address is verified, and by what. Only a verified address leads messages to this contact.
+    pub verification: Verification,
+}
+
 /// The stored profile of a customer.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Contact {
@@ -65,8 +78,10 @@ pub struct Contact {
     /// The values of the contact's custom fields, keyed by field name.
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
+    /// Whether each of `fields` is verified, and by what.
+    pub field_verification: BTreeMap<String, Verification>,
     /// The addresses at which the customer can be reached.
-    pub addresses: Vec<CustomerAddress>,
+    pub addresses: Vec<ContactAddress>,
     /// The time of the last update to the contact, in Unix milliseconds. `null` if it has never been updated.
     pub changed_at_ms: Option<u64>,
 }
@@ -85,7 +100,7 @@ pub struct ContactPage {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactListParams {
-    /// Returns only contacts that have this address on `channel`.
+    /// Returns only contacts that have this address on `channel`, verified or not.
     pub address: Option<String>,
     /// The channel to which `address` belongs. Defaults to `email`.
     pub channel: Option<String>,
@@ -104,7 +119,7 @@ pub struct ContactUpdateRequest {
     /// clears the field, and omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
-    /// The addresses to add to the contact.
+    /// The addresses to add to the contact. They count as verified.
     #[schema(max_items = 64)]
     pub add_addresses: Vec<CustomerAddress>,
     /// The addresses to remove from the contact.
@@ -144,9 +159,10 @@ pub struct ContactHistoryParams {
 
 impl From<Profile> for Contact {
     fn from(known: Profile) -> Self {
-        let address = |(channel, address): (Channel, String)| CustomerAddress {
+        let address = |((channel, address), source): ((Channel, String), VerificationSource)| ContactAddress {
             channel: channel.0,
             address,
+            verification: source.into(),
         };
         Self {
             customer: known.customer.0,
@@ -155,6 +171,9 @@ impl From<Profile> for Contact {
                 .fields
                 .into_iter()
                 .map(|(name, value)| (name, value.into()))
+                .collect(),
+            field_verification: (known.field_sources.into_iter())
+                .map(|(name, source)| (name, source.into()))
                 .collect(),
             addresses: known.addresses.into_iter().map(address).collect(),
             changed_at_ms: Some(known.changed_at_ms).filter(|at_ms| *at_ms > 0),
@@ -172,7 +191,7 @@ pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactL
             let address = normalize_email(address);
             let channel = Channel(params.channel.unwrap_or_else(|| "email".to_owned()));
             let found = state
-                .query(tenant, query::ContactsByAddress { channel, address })
+                .query(tenant, query::ContactsByAnyAddress { channel, address })
                 .await?;
             let mut visible = Vec::new();
             for contact in found {
@@ -295,6 +314,8 @@ impl ContactValidator {
                 address: self.normalize_address(&address.channel, address.address),
                 channel: Channel(address.channel),
                 theirs,
+                // `commit_updates` knows the caller and replaces this.
+                source: VerificationSource::Customer,
             }));
         }
         Ok(all)
@@ -374,11 +395,16 @@ pub(super) async fn commit_updates(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
-    news: Vec<(CustomerId, ContactUpdate)>,
+    mut news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
     crate::contact_changes::authorize(state, identity, &news).await?;
     crate::contact_changes::audit(state, identity, &news).await?;
     let by = identity.principal();
+    for (_, update) in &mut news {
+        if let ContactUpdate::Address { source, .. } = update {
+            *source = (&by).into();
+        }
+    }
     state
         .submit(identity, key, Command::UpdateContacts { updates: news, by })
         .await
@@ -506,8 +532,8 @@ pub async fn unmerge(
 /// conversations, including open ones, move to the customer.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is not a customer, and `token_invalid` if `visitor` is not a valid customer token
-/// for the same tenant.
+/// Returns `forbidden` if the caller is not a signed-in customer, and `token_invalid` if `visitor` is not a valid
+/// widget token for the same tenant or is already linked to another customer.
 #[utoipa::path(
     post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
     responses((status = 200, body = ReceiptBody))
@@ -518,9 +544,9 @@ pub async fn identify(
     key: RequestKey,
     JsonBody(IdentifyVisitorRequest { visitor }): JsonBody<IdentifyVisitorRequest>,
 ) -> Reply<ReceiptBody> {
-    let Some(customer) = identity.customer().cloned() else {
+    let Some(customer) = identity.customer().filter(|customer| !customer.is_visitor()).cloned() else {
         return Err(Problem::forbidden(
-            "linking an anonymous visitor to a customer requires a customer token",
+            "linking an anonymous visitor requires the token of a signed-in customer",
         ));
     };
     let wrong = |detail: &str| Problem::invalid("token_invalid", "/visitor", detail);
@@ -530,6 +556,17 @@ pub async fn identify(
         return Err(wrong("the visitor token does not belong to a customer of this tenant"));
     }
     let visitor = CustomerId(before.subject);
+    if !visitor.is_visitor() {
+        return Err(wrong(
+            "only an anonymous visitor's token, issued by the widget, can be linked",
+        ));
+    }
+    let linked = state.query(identity.tenant, query::Contact(visitor.clone())).await?;
+    let is_taken =
+        |profile: Profile| ![&visitor, &customer].contains(&&profile.customer) && !profile.others.contains(&customer);
+    if linked.is_some_and(is_taken) {
+        return Err(wrong("the visitor is already linked to another customer"));
+    }
     state
         .submit(&identity, key, Command::Identify { visitor, customer })
         .await

@@ -65,7 +65,8 @@ pub(super) async fn erase_customer_data(
     customer: String,
 ) -> Reply<ErasureResponse> {
     let known = profile(state, identity, customer).await?;
-    let customers = [vec![known.customer], known.others].concat();
+    let claimants = engine::service::addresses::unverified_claimants(state, identity.tenant, &known).await?;
+    let customers = [vec![known.customer], known.others, claimants].concat();
     let conversations = conversations_of_customers(state, identity, &customers).await?;
     let forgotten = ErasureResponse {
         conversations: conversations.len(),

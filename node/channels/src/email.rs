@@ -1,6 +1,7 @@
 //! The `email` driver: parses inbound email, and sends replies by SMTP.
 
 mod connection;
+mod authentication;
 pub mod imap;
 pub mod inbound;
 pub mod lmtp;
@@ -13,7 +14,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use encoding_rs::{Encoding, ISO_2022_JP, SHIFT_JIS};
-use engine::service::message_text::ORIGINAL_EMAIL;
 use lettre::address::Envelope;
 use lettre::message::dkim::{
     DkimCanonicalization, DkimCanonicalizationType, DkimConfig, DkimSigningAlgorithm, DkimSigningKey,
@@ -26,7 +26,10 @@ use mail_parser::{Addr, MessageParser, MimeHeaders};
 use policy::resources::EmailService;
 use protocol::attribute::{Attribute, Attributes};
 use routing::channels::{AUTOMATIC, SUBJECT};
+use routing::files::ORIGINAL_EMAIL;
 use routing::ids::{ConversationId, Seq};
+use routing::limits::ADDRESS_MAX_BYTES;
+use routing::verification::VerificationSource;
 
 use self::smtp::SmtpClient;
 use crate::Account;
@@ -34,7 +37,7 @@ use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResu
 use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
 
 /// The conversation attribute that holds the `Message-ID` of the latest inbound email.
-const MAIL_ID: &str = "mail_id";
+pub(crate) const MAIL_ID: &str = "mail_id";
 /// The subject prefixes that email clients add to replies and forwards in various languages, in lowercase.
 const REPLY_PREFIXES: [&str; 14] = [
     "re", "fw", "fwd", "aw", "wg", "sv", "vs", "antw", "tr", "rv", "res", "enc", "返信", "転送",
@@ -121,13 +124,14 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
             .trim();
         return Some(ParsedEmail::Bounce(conversation, seq, why.to_owned()));
     }
-    // Web forms send from their own address and put the customer's in `Reply-To`.
-    let answer_to = ["reply-to", "from"].into_iter().map(header).find(|to| to.contains('@'));
     let of = |address: Option<&Addr<'_>>| address.and_then(Addr::address).map(str::to_lowercase);
     let first = |to: Option<&mail_parser::Address<'_>>| of(to.and_then(|to| to.first()));
-    let from_address = first(mail.reply_to()).or_else(|| first(mail.from()));
-    let from_address = from_address.unwrap_or_else(|| sender.to_lowercase());
-    if split_plus_address(&from_address).0 == address {
+    let from_address = first(mail.from()).unwrap_or_else(|| sender.to_lowercase());
+    let is_mailbox = |other: &str| split_plus_address(other).0 == address;
+    let reply_to = first(mail.reply_to())
+        .filter(|to| *to != from_address && to.contains('@') && to.len() <= ADDRESS_MAX_BYTES && !is_mailbox(to));
+    // Web forms may send from the mailbox's own address, with the customer's in `Reply-To`.
+    if is_mailbox(&from_address) && reply_to.is_none() {
         return Some(ParsedEmail::Ignored);
     }
     let subject = header("subject");
@@ -146,9 +150,9 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let automatic =
         auto_reply_reason(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
     attributes.insert(AUTOMATIC.to_owned(), automatic);
-    let name = answer_to.and_then(|from| display_name(&from));
+    let name = display_name(&header(if reply_to.is_some() { "reply-to" } else { "from" }));
     let files = mail.attachments().take(FILES_MAX).map(|part| {
-        let name = part.attachment_name().unwrap_or("file").to_owned();
+        let name = files::routes::ordinary_name(part.attachment_name().unwrap_or("file"));
         (name, Bytes::copy_from_slice(part.contents()))
     });
     let original = (ORIGINAL_EMAIL.to_owned(), Bytes::copy_from_slice(raw));
@@ -159,6 +163,8 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
             id
         },
         from: from_address,
+        source: VerificationSource::FromHeader,
+        reply_to,
         text,
         name,
         thread: thread.or_else(|| parse_message_id(&refers, host).map(|(conversation, _)| conversation)),
@@ -202,22 +208,8 @@ fn auto_reply_reason(sender: &str, header: &impl Fn(&str) -> String) -> Option<&
 ///
 /// Decodes RFC 2047 encoded words, even if they are split within a character, and raw ISO-2022-JP or Shift_JIS text.
 pub fn header_of(raw: &[u8], name: &str) -> Option<String> {
-    let mut lines = raw
-        .split(|byte| *byte == b'\n')
-        .map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    let mut value: Option<Vec<u8>> = None;
-    for line in lines.by_ref().take_while(|line| !line.is_empty()) {
-        match (&mut value, line.first()) {
-            (Some(value), Some(b' ' | b'\t')) => value.extend_from_slice(line),
-            (Some(_), _) => break,
-            (None, _) => {
-                let colon = line.iter().position(|byte| *byte == b':');
-                let is_it = colon.is_some_and(|at| line[..at].eq_ignore_ascii_case(name.as_bytes()));
-                value = colon.filter(|_| is_it).map(|at| line[at + 1..].to_vec());
-            }
-        }
-    }
-    Some(decode_encoded_words(&value?).trim().to_owned())
+    let value = authentication::raw_headers(raw, name).into_iter().next()?;
+    Some(decode_encoded_words(&value).trim().to_owned())
 }
 
 /// Decodes RFC 2047 encoded words. Adjacent words in the same charset are joined first, because senders may split them

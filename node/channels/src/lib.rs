@@ -35,6 +35,7 @@ pub mod outbound;
 pub mod recipient;
 pub mod registry;
 pub mod routes;
+mod sender;
 #[cfg(test)]
 mod tests;
 pub mod web_push;
@@ -47,9 +48,8 @@ use std::collections::BTreeMap;
 use engine::AppState;
 use engine::executor::list_resources;
 use engine::query::{self, is_full};
-use engine::service::addresses::generated_customer_id;
 use engine::service::commands::{self, ContinueTarget, Start};
-use engine::service::message_text::{ORIGINAL_EMAIL, RICH};
+use engine::service::message_text::RICH;
 use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;
@@ -71,6 +71,7 @@ use serde::Deserialize;
 
 use crate::message::InboundMessage;
 use crate::registry::ActiveChannel;
+use crate::sender::Sender;
 
 /// Truncates `text` to at most `most` bytes, at a character boundary.
 fn truncate(text: &str, most: usize) -> &str {
@@ -93,17 +94,11 @@ pub async fn receive(
     files::routes::ensure_link_key(state, tenant).await?;
     let channel = Channel(channel.to_owned());
     let address = message.from.clone();
-    let question = query::ContactsByAddress {
-        channel: channel.clone(),
-        address: address.clone(),
-    };
-    let known = state.query(tenant, question).await?.into_iter().next();
-    let is_known = known.is_some();
-    // Derive a new customer's ID from the address, so that concurrent first messages get the same customer.
-    let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
+    let sender = Sender::of(state, tenant, &channel, &message).await?;
+    let customer = sender.customer.clone();
     let identity = Identity::for_customer(tenant, customer.clone());
-    let mut attributes = message.attributes;
-    let name = message.name.as_deref().unwrap_or(&address);
+    let mut attributes = message.attributes.clone();
+    let name = (message.name.as_deref().or(message.reply_to.as_deref())).unwrap_or(&address);
     attributes.insert(
         "name".to_owned(),
         Attribute::Text(truncate(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
@@ -124,16 +119,31 @@ pub async fn receive(
         address: address.as_str().into(),
     };
     // Process an opt-out before committing the message, so that a failure leads to redelivery.
-    let stops = is_stop_keyword(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
+    let mut stops = false;
+    if is_stop_keyword(&start.attributes, &message.text)
+        && let Some(contact) = sender.consenting_contact(state, tenant, &message).await?
+    {
+        let who = IdentityKind::Customer(contact);
+        stops = opt_out(
+            state,
+            &Identity {
+                who,
+                ..identity.clone()
+            },
+            account,
+        )
+        .await?;
+    }
     let says_more = message.text.trim().lines().count() > 1;
     let command = Command::ReceiveMessage {
-        from: from.clone(),
+        from,
+        claim: sender.claim,
         provider: provider_id(account, &message.id),
         thread: message.thread,
         continues_recent: message.continues_latest,
         is_opt_out: stops && !says_more,
         conversation: start.conversation,
-        channel: channel.clone(),
+        channel,
         customer: customer.clone(),
         attributes: start.attributes,
         classification,
@@ -147,13 +157,10 @@ pub async fn receive(
         true => attachment_sizes(state, tenant, conversation).await?,
         false => Vec::new(),
     };
-    // The customer can read the conversation's files, so omit an external participant's original email, which reveals
-    // their address.
-    let is_beside = !message.files.is_empty() && is_external_participant(state, tenant, conversation, &from).await?;
     for (name, content) in message.files {
         // Each stored file matches only one attachment, because two attachments can have the same size.
         let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
-        if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == ORIGINAL_EMAIL) {
+        if kept.map(|at| there.swap_remove(at)).is_some() {
             continue;
         }
         match files::routes::store_attachment(state, &identity, conversation, &name, content).await {
@@ -165,12 +172,7 @@ pub async fn receive(
             }
         }
     }
-    if !is_known && !receipt.repeated {
-        let known = ContactUpdate::Address {
-            channel,
-            address,
-            theirs: true,
-        };
+    if let Some(known) = sender.new_address {
         let by = identity.principal();
         let news = vec![(customer, known)];
         let learnt = state
@@ -281,19 +283,6 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     };
     state.submit(customer, RequestKey::own(), command).await.map(drop)?;
     Ok(others.is_empty())
-}
-
-/// Returns whether `from` is the address of an external participant: a third party who was added to the conversation.
-async fn is_external_participant(
-    state: &AppState,
-    tenant: TenantId,
-    conversation: ConversationId,
-    from: &ChannelAddress,
-) -> Result<bool, Problem> {
-    match state.query(tenant, query::Conversation(conversation)).await? {
-        Some(view) => Ok(view.features.external_participants.iter().any(|one| one.reach == *from)),
-        _ => Ok(false),
-    }
 }
 
 /// Returns the size in bytes of each file in the conversation's transcript.

@@ -7,6 +7,7 @@ use protocol::attribute::Attributes;
 use routing::channels::{ChannelAddress, provider_id};
 use routing::features::PushSubscription;
 use routing::ids::{ConversationId, FileId, Seq};
+use routing::verification::VerificationSource;
 use text::sms;
 
 use crate::RichContent;
@@ -24,6 +25,11 @@ pub struct InboundMessage {
     pub id: String,
     /// The sender's address, to which replies are sent.
     pub from: String,
+    /// What vouches for `from`. The default is the channel's provider. Set an unverified source if the sender can choose
+    /// the address freely.
+    pub source: VerificationSource,
+    /// The address that the sender wants replies at, if it differs from `from`. It is never verified.
+    pub reply_to: Option<String>,
     /// The body of the message, as plain text.
     pub text: String,
     /// The sender's display name.

@@ -9,13 +9,17 @@ use bytes::Bytes;
 use cluster::shards::Lane;
 use engine::AppState;
 use engine::actors::leader_context::LeaderContext;
-use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
+use engine::service::message_text::text_and_choices;
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, Resource, Secret, id_of};
+use protocol::attribute::origin::for_rules;
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::channels::{AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SentMessage, provider_id};
+use routing::channels::{
+    AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SUBJECT, SentMessage, provider_id,
+};
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
+use routing::files::ORIGINAL_EMAIL;
 use routing::ids::{Seq, TenantId};
 use routing::state::Tenant;
 use runtime::metrics;
@@ -24,6 +28,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use crate::channel::{Capabilities, SendResult};
+use crate::email::MAIL_ID;
 use crate::message::{FileDelivery, MessagePart, OutboundFile, OutboundMessage};
 use crate::registry::{self, ActiveChannel};
 use crate::{Account, RichContent};
@@ -169,6 +174,10 @@ impl ChannelSender {
             }
             _ => return Vec::new(),
         };
+        // These are for staff only.
+        if matches!(author, Party::ThirdParty { .. }) || file.as_ref().is_some_and(|file| file.name == ORIGINAL_EMAIL) {
+            return Vec::new();
+        }
         let state = self.leader.state.read();
         let Some(tenant) = state.tenant(self.tenant) else {
             return Vec::new();
@@ -177,9 +186,7 @@ impl ChannelSender {
             return Vec::new();
         };
         // Do not forward automatic replies, which could trigger more of them in a loop.
-        let is_inbound = matches!(author, Party::Customer | Party::External { .. });
-        let original = |file: &OutboundFile| is_inbound && file.name == ORIGINAL_EMAIL;
-        let is_said = !tenant.is_automatic_reply(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
+        let is_said = !tenant.is_automatic_reply(entry.conversation, entry.seq);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
             author => *author == Party::System,
@@ -268,7 +275,8 @@ impl ChannelSender {
         let (account, address) = match notified {
             Some(notified) if self.capabilities.is_notification_only() => notified,
             None if self.capabilities.email_continuity => {
-                let address = word(view, EMAIL).filter(|address| address.contains('@'))?;
+                let address = verified_word(view, EMAIL).or_else(|| word(view, EMAIL));
+                let address = address.filter(|address| address.contains('@'))?;
                 (self.name.clone(), address)
             }
             _ => return None,
@@ -418,6 +426,18 @@ impl ChannelSender {
         message.attributes = names
             .filter_map(|name| Some((name.clone(), word(&view, name)?)))
             .collect();
+        // In a chat, these attributes are whatever the visitor typed, and so is the address that the email goes to.
+        let is_chat = tenant.is_none_or(|tenant| tenant.reach(message.conversation).is_none());
+        if is_chat {
+            message.attributes.remove(MAIL_ID);
+        }
+        if is_chat || view.customer.is_visitor() {
+            message.attributes.remove(SUBJECT);
+            let subject = verified_word(&view, SUBJECT);
+            message
+                .attributes
+                .extend(subject.map(|subject| (SUBJECT.to_owned(), subject)));
+        }
         message.push_subscription = view.features.push_subscription.clone();
     }
 
@@ -481,6 +501,14 @@ impl ChannelSender {
                 Err(_) => tokio::time::sleep(RECORD_RETRY_INTERVAL).await,
             }
         }
+    }
+}
+
+/// Returns a text attribute that staff or a signed token set.
+fn verified_word(view: &ConversationView, name: &str) -> Option<String> {
+    match for_rules(&view.attributes).1.get(name) {
+        Some(Value::Text(text)) => Some(text.clone()),
+        _ => None,
     }
 }
 

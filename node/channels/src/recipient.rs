@@ -14,7 +14,7 @@ use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::web_chat;
-use routing::channels::{ChannelAddress, EMAIL, SUBJECT};
+use routing::channels::{ChannelAddress, EMAIL, RECIPIENT, SUBJECT};
 use routing::command::{Command, Value};
 use routing::contacts::ContactUpdate;
 use routing::ids::TenantId;
@@ -93,6 +93,16 @@ impl ChannelDrivers for RegisteredDrivers {
         if let Some(subject) = subject.filter(|_| capabilities.threaded) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
+        // The address of an anonymous visitor or an unverified caller is only their own claim. Its owner's replies must
+        // not become theirs.
+        let is_anonymous = start.customer.is_visitor() || start.customer.is_unverified();
+        if capabilities.threaded && !is_anonymous {
+            start
+                .attributes
+                .insert(RECIPIENT.to_owned(), Value::Text(address.clone()));
+        } else if is_anonymous && !capabilities.threaded && owners.is_empty() {
+            start.customer = generated_customer_id(&start.channel.0, &address);
+        }
         let reach = ChannelAddress {
             account: name.into(),
             address: address.into(),
@@ -116,6 +126,7 @@ impl ChannelDrivers for RegisteredDrivers {
                 channel: start.channel.clone(),
                 address: recipient.reach.address.to_string(),
                 theirs: true,
+                source: (&by.principal()).into(),
             };
             let command = Command::UpdateContacts {
                 updates: vec![(start.customer.clone(), known)],
@@ -186,8 +197,16 @@ fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) ->
         return Ok(address);
     }
     let addresses = profile.iter().flat_map(|profile| &profile.addresses);
-    let addresses = addresses.filter(|(channel, _)| *channel == start.channel);
-    let mut addresses: BTreeSet<String> = addresses.map(|(_, address)| address.clone()).collect();
+    let addresses: Vec<_> = addresses
+        .filter(|((channel, _), _)| *channel == start.channel)
+        .collect();
+    let has_verified = addresses.iter().any(|(_, source)| source.is_verified());
+    // After a merge, an unverified address may belong to someone else, so it serves only its own contact.
+    let accepts_unverified = !has_verified && start.customer.is_unverified();
+    let usable = addresses
+        .iter()
+        .filter(|(_, source)| source.is_verified() || accepts_unverified);
+    let mut addresses: BTreeSet<String> = usable.map(|((_, address), _)| address.clone()).collect();
     if addresses.len() > 1 {
         let detail = "the customer has several addresses on this channel: set `to.address`";
         return Err(Problem::invalid("ambiguous_address", "/to/address", detail));
@@ -195,8 +214,9 @@ fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) ->
     let from_field = || text(profile?.fields.get(field?));
     let from_id = || {
         let id = start.customer.0.as_str();
-        let generated = id.strip_prefix(generated_customer_id(&start.channel.0, "").0.as_str());
-        let address = generated.or((kind == AddressKind::Email && id.contains('@')).then_some(id));
+        let generated = start.customer.address_on(&start.channel.0);
+        let is_email = kind == AddressKind::Email && id.contains('@') && !start.customer.is_address();
+        let address = generated.or(is_email.then_some(id));
         address.map(str::to_owned)
     };
     let address = addresses.pop_first().or_else(from_field).or_else(from_id);

@@ -2,6 +2,7 @@
 
 mod inbound;
 mod outbound;
+mod verification;
 mod widget;
 
 use std::sync::Arc;

@@ -91,11 +91,6 @@ pub struct VisitorToken {
 /// A cache of each chat widget's settings and the current agent availability.
 pub type WidgetCache = ResourceCache<WidgetResponse>;
 
-/// Returns the ID of the key that signs a tenant's visitor tokens.
-fn kid(tenant: TenantId) -> String {
-    format!("widget.{tenant}")
-}
-
 fn unknown(name: &str) -> Problem {
     let detail = format!("widget `{name}` was not found: create a `widget` resource with that name");
     Problem::not_found("unknown_widget", detail)
@@ -204,9 +199,15 @@ pub async fn issue_visitor_token(
 ) -> Reply<VisitorToken> {
     let origin = allowed_origin(&headers, &find(&state, tenant, name).await?.widget)?;
     check_rate_limit(&state, tenant, comes_from)?;
-    let key = state.signing_key(tenant, kid(tenant)).await?;
+    let key = state
+        .signing_key(tenant, protocol::token::visitor_key_id(tenant))
+        .await?;
     let known = token.and_then(|token| previous_visitor(&token, &key));
-    let subject = known.unwrap_or_else(|| format!("visitor-{:020x}", rand::random::<u128>() >> 48));
+    let known = match known {
+        Some(known) if is_linked(&state, tenant, &known).await? => None,
+        known => known,
+    };
+    let subject = known.unwrap_or_else(|| CustomerId::visitor(rand::random()).0);
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {
@@ -248,6 +249,14 @@ fn check_rate_limit(
             ..problem
         }
     })
+}
+
+/// Returns whether a visitor was merged into another contact. Renewing their token would let whoever uses the browser
+/// next appear as that contact.
+async fn is_linked(state: &AppState, tenant: TenantId, visitor: &str) -> Result<bool, Problem> {
+    let contact = engine::query::Contact(CustomerId(visitor.to_owned()));
+    let profile = state.query(tenant, contact).await?;
+    Ok(profile.is_some_and(|profile| profile.customer.0 != visitor))
 }
 
 #[derive(Deserialize)]

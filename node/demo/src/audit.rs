@@ -118,7 +118,12 @@ fn message(entry: TranscriptEntry) -> Option<StoredMessage> {
     let by = match author {
         Party::Customer => Side::Customer,
         Party::Agent { .. } => Side::Agent,
-        Party::Supervisor { .. } | Party::System | Party::External { .. } | Party::Provider | Party::Device => {
+        Party::Supervisor { .. }
+        | Party::System
+        | Party::External { .. }
+        | Party::ThirdParty { .. }
+        | Party::Provider
+        | Party::Device => {
             return None;
         }
     };

@@ -247,6 +247,7 @@ impl ConversationExport {
             } => name.clone(),
             Party::Supervisor { .. } => "Supervisor".to_owned(),
             Party::External { name } => name.clone(),
+            Party::ThirdParty { address } => address.clone(),
             Party::System | Party::Provider | Party::Device => "System".to_owned(),
         }
     }
@@ -288,6 +289,23 @@ impl ConversationExport {
                 }
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
                 EntryContent::Identified { was } => format!("* the customer was identified (previously {was})"),
+                EntryContent::Sender {
+                    of,
+                    address,
+                    verification,
+                    reply_to,
+                } => {
+                    let state = if verification.verified {
+                        "verified"
+                    } else {
+                        "unverified"
+                    };
+                    let reply_to = reply_to.iter().map(|to| format!(", with Reply-To {to} (unverified)"));
+                    format!(
+                        "* message {of} is from {address} ({state}){}",
+                        reply_to.collect::<String>()
+                    )
+                }
                 EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
@@ -329,7 +347,10 @@ impl ConversationExport {
                 continue;
             };
             let writer = place(writer);
-            let to_customer = matches!(entry.content, EntryContent::Message { .. }).then_some(0);
+            let to_customer = match &entry.content {
+                EntryContent::Message { author, .. } if !matches!(author, Party::ThirdParty { .. }) => Some(0),
+                _ => None,
+            };
             let mut all = vec![writer];
             for reader in to_customer.into_iter().chain(here.iter().copied()) {
                 if !all.contains(&reader) {

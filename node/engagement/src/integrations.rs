@@ -137,11 +137,18 @@ pub(crate) async fn customer(
     };
     let (said, trusted) = for_rules(&view.attributes);
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
-    let addresses: BTreeMap<_, _> = found
-        .iter()
-        .flat_map(|known| &known.addresses)
-        .map(|(channel, address)| (channel.0.as_str(), address.as_str()))
-        .collect();
+    let addresses_where = |is_verified: bool| {
+        let all = found.iter().flat_map(|known| &known.addresses);
+        all.filter(|(_, source)| source.is_verified() == is_verified)
+            .map(|((channel, address), _)| (channel.0.as_str(), address.as_str()))
+            .collect::<BTreeMap<_, _>>()
+    };
+    let mut addresses = addresses_where(true);
+    if view.customer.is_unverified() {
+        for (channel, address) in addresses_where(false) {
+            addresses.entry(channel).or_insert(address);
+        }
+    }
     let of = |name: &str, channels: &[&str]| {
         let address = channels.iter().find_map(|channel| addresses.get(channel));
         let known = fields.get(&name.to_owned()).copied();
@@ -165,7 +172,10 @@ pub(crate) async fn customer(
         "fields": fields.iter().map(|(name, value)| ((*name).clone(), plain(value))).collect::<BTreeMap<_, _>>(),
         "addresses": addresses,
     });
-    Ok((customer, is_their_word))
+    // An anonymous or unverified ID proves nothing, even if it leads to a contact through a merge.
+    let is_linked = found.as_ref().is_some_and(|known| known.customer != view.customer);
+    let is_claimed = view.customer.is_unverified() || (view.customer.is_visitor() && is_linked);
+    Ok((customer, is_their_word || is_claimed))
 }
 
 impl IntegrationClient {

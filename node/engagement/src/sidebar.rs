@@ -180,7 +180,7 @@ pub struct IntegrationResponse {
     pub cards: Vec<IntegrationCard>,
     /// Whether agents can write notes to this integration.
     pub takes_notes: bool,
-    /// Whether the customer's email address or phone number is unverified because they entered it themselves. If so,
+    /// Whether the customer's email address or phone number is unverified, for example because they typed it. If so,
     /// the records may belong to another person.
     pub unconfirmed: bool,
 }

@@ -224,6 +224,7 @@ queries! {
         ContactsByAddress: Plain -> Vec<Profile>,
         ContactInScope: Plain -> Option<Profile>,
         ContactsInScope: Scan -> ScopedContacts,
+        ContactsByAnyAddress: Plain -> Vec<Profile>,
         ContactHistory: Plain -> Vec<ConversationView>,
         Queues: Settings -> Vec<QueueRecord>,
         Skills: Plain -> BTreeMap<SkillName, String>,

@@ -158,6 +158,14 @@ fn truncate_name(name: &str) -> String {
     }
 }
 
+/// Returns the name to store a file under that is not the original of an email, so that it cannot pass for one.
+pub fn ordinary_name(name: &str) -> String {
+    match truncate_name(name) {
+        name if name == routing::files::ORIGINAL_EMAIL => format!("attached-{name}"),
+        name => name,
+    }
+}
+
 fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, String)>) -> Response {
     let mut response = status.into_response();
     response
@@ -214,7 +222,7 @@ pub async fn create_upload(
         file,
         conversation,
         by: identity.principal(),
-        name: truncate_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
+        name: ordinary_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
         bytes,
     };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
@@ -561,7 +569,10 @@ async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Re
     };
     let permitted = state.authorize_read(identity, head.conversation).await;
     permitted.map_err(|problem| if problem.status == 404 { unknown() } else { problem })?;
-    Ok(head)
+    match head.staff_only && identity.customer().is_some() {
+        true => Err(unknown()),
+        false => Ok(head),
+    }
 }
 
 /// Downloads a file or a byte range of it.

@@ -1,5 +1,6 @@
 //! The JSON representation of conversations and transcripts, shared by the REST API and the WebSocket protocol.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use routing::command::{Body, Principal, Reader, Role};
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::{MessageAuthor, Viewer};
+use crate::attribute::origin::{Verification, verification_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 
 /// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
@@ -40,6 +42,12 @@ pub enum Party {
         /// The external participant's display name in this conversation.
         name: String,
     },
+    /// Someone who wrote into an email thread without being its customer or a participant, such as a Cc recipient.
+    /// Their messages and files are visible only to staff.
+    ThirdParty {
+        /// The address that they wrote from.
+        address: String,
+    },
     /// The messaging provider, such as an SMS service. Its read position marks the last message that the provider
     /// accepted for delivery. Visible only to staff.
     Provider,
@@ -63,6 +71,7 @@ impl From<MessageAuthor> for Party {
             }
             MessageAuthor::System => Self::System,
             MessageAuthor::External(name) => Self::External { name },
+            MessageAuthor::ThirdParty(address) => Self::ThirdParty { address },
         }
     }
 }
@@ -232,6 +241,18 @@ pub enum EntryContent {
         /// The new assignee.
         agent: AgentId,
     },
+    /// The real sender of an inbound email. Visible only to staff.
+    Sender {
+        /// The sequence number of the message.
+        of: Seq,
+        /// The address in the `From` header.
+        address: String,
+        /// Whether `address` is verified, and by what.
+        verification: Verification,
+        /// The address in the `Reply-To` header, if it differs. It is never verified.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reply_to: Option<String>,
+    },
     /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
@@ -304,6 +325,17 @@ impl TranscriptEntry {
                 bytes: *bytes,
             },
             EntryKind::Identified { was } => EntryContent::Identified { was: was.0.clone() },
+            EntryKind::Sender {
+                of,
+                address,
+                source,
+                reply_to,
+            } => EntryContent::Sender {
+                of: *of,
+                address: address.clone(),
+                verification: (*source).into(),
+                reply_to: reply_to.clone(),
+            },
             EntryKind::Undelivered { of, why } => EntryContent::Undelivered {
                 of: *of,
                 why: why.clone(),
@@ -374,8 +406,11 @@ pub struct Conversation {
     pub customer_present: bool,
     /// Custom key-value data that routing rules evaluate and agents see.
     #[serde(default)]
-    #[schema(value_type = std::collections::BTreeMap<String, Attribute>)]
+    #[schema(value_type = BTreeMap<String, Attribute>)]
     pub attributes: Attributes,
+    /// Whether each attribute is verified, and by what, under the same names as in `attributes`. Visible only to staff.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attribute_verification: BTreeMap<String, Verification>,
     /// The conversation's tags. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
@@ -526,6 +561,10 @@ impl Conversation {
             started_at_ms: view.started_at_ms,
             customer_present: view.customer_present,
             attributes: attributes_out(&view.attributes),
+            attribute_verification: match staff {
+                true => verification_of(&view.attributes),
+                false => BTreeMap::new(),
+            },
             tags: view.features.tags.iter().cloned().collect(),
             external_participants: (view.features.external_participants.iter())
                 .map(|participant| ExternalParticipant {

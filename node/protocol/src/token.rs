@@ -17,6 +17,11 @@ pub const SECRET_MIN_BYTES: usize = 32;
 /// The maximum length of a secret or a PEM-encoded key, in bytes.
 pub const MATERIAL_MAX_BYTES: usize = 4 << 10;
 
+/// Returns the ID of the key that signs a tenant's visitor tokens.
+pub fn visitor_key_id(tenant: TenantId) -> String {
+    format!("widget.{tenant}")
+}
+
 /// The role that a token grants to its bearer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

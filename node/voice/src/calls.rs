@@ -8,7 +8,7 @@
 
 pub(crate) mod recording;
 
-use engine::service::addresses::generated_customer_id;
+use engine::service::addresses::{generated_customer_id, unverified_contact};
 use engine::service::commands::Start;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
@@ -23,6 +23,7 @@ use routing::command::{
 use routing::contacts::ContactUpdate;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
+use routing::verification::VerificationSource;
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -226,23 +227,18 @@ impl AuthenticatedLine {
         allowed.any(|prefix| number.starts_with(prefix)).then_some(number)
     }
 
-    /// Returns the customer who has this number as a voice or SMS address, creating a contact if there is none.
+    /// Returns the unverified contact for a caller ID. Anyone can spoof one, so it never leads to the number's owner.
     async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
-        for channel in [CHANNEL, "sms"] {
-            let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
-            let found = self
-                .state
-                .query(self.tenant, query::ContactsByAddress { channel, address })
-                .await?;
-            if let Some(known) = found.into_iter().next() {
-                return Ok(known.customer);
-            }
+        let channel = Channel(CHANNEL.to_owned());
+        let (customer, is_known) = unverified_contact(&self.state, self.tenant, &channel, number).await?;
+        if is_known {
+            return Ok(customer);
         }
-        let customer = generated_customer_id(CHANNEL, number);
         let known = ContactUpdate::Address {
-            channel: Channel(CHANNEL.to_owned()),
+            channel,
             address: number.to_owned(),
             theirs: true,
+            source: VerificationSource::CallerId,
         };
         let (news, by) = (vec![(customer.clone(), known)], Principal::Customer(customer.clone()));
         self.try_to(None, Command::UpdateContacts { updates: news, by }).await?;

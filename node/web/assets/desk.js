@@ -267,7 +267,7 @@ function roleIn(view) {
 function update(known, view) {
   const { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms } = view;
   Object.assign(known, { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms, owner: view.agent });
-  Object.assign(known, { role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], externalParticipants: view.external_participants });
+  Object.assign(known, { attribute_verification: view.attribute_verification, role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], externalParticipants: view.external_participants });
   for (const { reader, seq } of view.read) {
     cameTo(known, reader, seq);
     if (reader.agent === me) known.seen = Math.max(known.seen, seq);

@@ -3,6 +3,7 @@
 import { clock, element, make, shownFile } from "/web/parts.js";
 import { parted } from "/web/quoted.js";
 import { plain } from "/web/rich.js";
+import { badge } from "/web/verification.js";
 
 /** What a conversation knows of how far its messages came, by who said so; each tells more than the one after it. */
 const CURSORS = { customer: "read", device: "delivered", provider: "sent" };
@@ -62,23 +63,32 @@ export class Entries {
     return [this.came(entry, known), who && this.names.agent(who), content.queue && this.names.queue(content.queue), this.names.customer(known)].join();
   }
 
+  /** The real sender of the email above, and where they asked for replies. */
+  sender({ address, verification, reply_to }) {
+    const { say } = this;
+    const replyTo = reply_to ? [` · ${say.reply_to(reply_to)}`, badge(say, { verified: false, source: "reply_to" })] : [];
+    return make("li", { className: "entry event" }, say.sent_from(address), badge(say, verification), ...replyTo);
+  }
+
   make(entry, known = {}) {
     const { say, names } = this;
     const { at_ms, content } = entry;
     const { kind, body } = content;
     const at = clock(at_ms, say.code);
+    if (kind === "sender") return this.sender(content);
     const isFile = kind === "file";
+    const thirdParty = content.author?.role === "third_party" && say.third_party(content.author.address);
     const isBad = kind === "undelivered" ? " error" : "";
     if (!body && !isFile) return element("li", `entry event${isBad}`, `${this.events[kind]?.(content) ?? kind} · ${at}`);
     const among = kind === "note" || kind === "whisper"; // not for the customer
     const agent = writerOf(content);
     const [said, old] = body ? (agent ? [plain(body), ""] : parted(plain(body))) : [];
-    const item = element("li", `entry${among ? " note" : ""}${agent ? " mine" : ""}`, said);
+    const item = element("li", `entry${among || thirdParty ? " note" : ""}${agent ? " mine" : ""}`, said);
     if (old) item.append(make("details", {}, element("summary", "", say.quoted), old));
     if (isFile) item.append(shownFile(this.api(), content));
     const label = among && (kind === "note" ? say.note_by : say.whispers)(names.agent(agent));
     const came = this.came(entry, known);
-    const other = content.author?.name ?? (content.author?.role === "system" ? "kaiwa" : names.customer(known));
+    const other = thirdParty || (content.author?.name ?? (content.author?.role === "system" ? "kaiwa" : names.customer(known)));
     item.append(element("small", "", `${label || (agent ? names.agent(agent) : other)} · ${at}${came ? ` · ${say[came]}` : ""}`));
     return item;
   }

@@ -1,8 +1,10 @@
 // Beside a conversation: who the customer is, what is known of this visit, and what they have begun before.
 
 import { element, make, moment } from "/web/parts.js";
+import { badge } from "/web/verification.js";
 
 const FRESH_MS = 60000;
+const LOOKUPS_MAX = 4;
 const SUMMARY = "staff.summary";
 const OF_CALLS = ["staff.on_hold", "staff.in_call"]; // buttons show them
 const MODEL_SUMMARY = "staff.model_summary";
@@ -22,7 +24,7 @@ export class Person {
     this.known = new Map(); // conversation → { at, profile, history }, of its customer
   }
 
-  show(conversation, { customer, attributes = {}, started_at_ms }) {
+  show(conversation, { customer, attributes = {}, attribute_verification = {}, started_at_ms }) {
     Object.assign(this, { conversation, customer });
     const known = this.known.get(conversation);
     if (customer && (!known || Date.now() - known.at > FRESH_MS)) this.read();
@@ -35,12 +37,13 @@ export class Person {
     Object.assign(this, { shown: state, at: conversation });
     const { say } = this;
     const { [MODEL_SUMMARY]: summary, ...others } = attributes;
-    const rows = Object.entries(others).filter(([name, value]) => !OF_CALLS.includes(name) && others[`staff.${name}`] !== value).map(([name, value]) => this.row(name, this.value(value)));
+    const rows = Object.entries(others).filter(([name, value]) => !OF_CALLS.includes(name) && others[`staff.${name}`] !== value).map(([name, value]) => this.row(name, this.value(value), attribute_verification[name]));
     this.root.replaceChildren(
       element("h2", "", called(customer, say, attributes)),
       element("p", "quiet", customer),
       ...(summary ? [element("h3", "", say.model_summary), element("p", "", summary)] : []),
       ...this.profile(known?.profile),
+      ...this.namesakes(known?.namesakes ?? []),
       ...panes,
       element("h3", "", say.this_chat),
       make("dl", {}, ...this.row(say.began, moment(started_at_ms ?? Date.now(), say.code)), ...rows.flat()),
@@ -56,12 +59,31 @@ export class Person {
       const answer = await this.api.ask(one);
       return answer?.ok ? answer.json() : null;
     }));
-    this.known.set(conversation, { at: Date.now(), profile, history: history?.conversations });
+    const namesakes = await this.sameAddress(profile);
+    this.known.set(conversation, { at: Date.now(), profile, namesakes, history: history?.conversations });
     this.changed?.();
   }
 
-  row(name, value) {
-    return [element("dt", "", name.replace(/^(staff|token)\./, "").replaceAll("_", " ")), make("dd", {}, value)];
+  /** Returns the IDs of the other contacts that have one of this contact's addresses, each with that address. */
+  async sameAddress(profile) {
+    const addresses = (profile?.addresses ?? []).flatMap(({ channel, address }) =>
+      (channel === "voice" ? ["voice", "sms"] : [channel]).map((one) => ({ channel: one, address })));
+    const found = await Promise.all(addresses.slice(0, LOOKUPS_MAX).map(async (wanted) => {
+      const answer = await this.api.ask(`/v1/contacts?${new URLSearchParams(wanted)}`);
+      const contacts = answer?.ok ? (await answer.json()).customers : [];
+      return contacts.map(({ customer, addresses: theirs }) => [customer, theirs.find(({ address }) => address === wanted.address)]);
+    }));
+    return [...new Map(found.flat())].filter(([customer, address]) => address && customer !== profile.customer);
+  }
+
+  namesakes(all) {
+    const items = all.map(([customer, { verification }]) => make("li", {}, make("span", {}, customer, badge(this.say, verification))));
+    return items.length ? [element("h3", "", this.say.same_address), make("ul", { className: "namesakes" }, ...items)] : [];
+  }
+
+  row(name, value, verification) {
+    const marks = verification ? [badge(this.say, verification)] : [];
+    return [element("dt", "", name.replace(/^(staff|token)\./, "").replaceAll("_", " ")), make("dd", {}, value, ...marks)];
   }
 
   value(value) {
@@ -71,8 +93,8 @@ export class Person {
 
   profile(profile) {
     const { say } = this;
-    const addresses = (profile?.addresses ?? []).flatMap(({ channel, address }) => this.row(channel, address));
-    const fields = this.fields().flatMap(({ name, resource }) => this.row(name, this.field(name, resource, profile?.fields?.[name])));
+    const addresses = (profile?.addresses ?? []).flatMap(({ channel, address, verification }) => this.row(channel, address, verification));
+    const fields = this.fields().flatMap(({ name, resource }) => this.row(name, this.field(name, resource, profile?.fields?.[name]), profile?.field_verification?.[name]));
     return fields.length + addresses.length ? [element("h3", "", say.known), make("dl", {}, ...addresses, ...fields)] : [];
   }
 

@@ -227,6 +227,7 @@ fn platform() -> impl Strategy<Value = Command> {
                     account: "line".into(),
                     address: customer.0.as_str().into()
                 },
+                claim: None,
                 provider,
                 thread: goes_on.then_some(conversation),
                 continues_recent: goes_on,

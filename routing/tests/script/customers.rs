@@ -24,6 +24,7 @@ pub(super) fn receive(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<C
             account: account.into(),
             address: customer.into(),
         },
+        claim: None,
         provider: args.number("id", 0)?,
         thread: args.key("thread").map(|name| names.conversation(name)),
         continues_recent: args.flag("goes_on"),
@@ -150,6 +151,7 @@ pub(super) fn customer(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<
             channel: Channel(channel),
             address,
             theirs: so,
+            source: routing::verification::VerificationSource::Staff,
         },
         _ => ContactUpdate::Merge {
             other: CustomerId(other.unwrap_or_default().to_owned()),

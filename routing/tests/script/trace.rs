@@ -101,6 +101,7 @@ impl Names {
             Author::System => "system".to_owned(),
             Author::Participant { agent } => format!("participant {}", self.a(*agent)),
             Author::External { name } => format!("external {name}"),
+            Author::ThirdParty { address } => format!("third party {address}"),
         }
     }
 
@@ -264,6 +265,9 @@ impl Names {
                 ..
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
+            EntryKind::Sender {
+                of, address, source, ..
+            } => format!("#{of} is from {address} ({source:?})"),
             EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
             EntryKind::ExternalParticipant { name, joined: true } => format!("external {name} takes part"),
             EntryKind::ExternalParticipant { name, joined: false } => format!("external {name} no longer takes part"),

@@ -92,7 +92,7 @@ pub(crate) fn attribute(text: &str) -> AttributeValue {
 
 /// Returns `(from_customer, text)` for a message, or `(from_customer, file name)` for a file.
 ///
-/// Returns `None` for any other entry, and for entries from the system or from external participants.
+/// Returns `None` for any other entry, and for entries from the system, external participants or third parties.
 pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
     let (author, text) = match &entry.kind {
         EntryKind::Message { author, body } => (
@@ -103,10 +103,12 @@ pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
             })
             .0,
         ),
-        EntryKind::File { author, name, .. } if name != engine::service::message_text::ORIGINAL_EMAIL => {
-            (author, name.clone())
-        }
+        EntryKind::File { author, name, .. } if name != routing::files::ORIGINAL_EMAIL => (author, name.clone()),
         _ => return None,
     };
-    (!matches!(author, Author::System | Author::External { .. })).then_some((*author == Author::Customer, text))
+    (!matches!(
+        author,
+        Author::System | Author::External { .. } | Author::ThirdParty { .. }
+    ))
+    .then_some((*author == Author::Customer, text))
 }

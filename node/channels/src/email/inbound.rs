@@ -9,10 +9,12 @@ use engine::executor::list_resources;
 use policy::resources::{ChannelAccount, EmailService, Resource};
 use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;
+use routing::verification::VerificationSource;
 use runtime::cache::TtlCache;
 use runtime::metrics;
 use runtime::problem::Problem;
 
+use super::authentication::is_authenticated;
 use super::{ParsedEmail, read, split_plus_address};
 use crate::{is_permanent_error, receive, record_delivery_status};
 
@@ -132,7 +134,11 @@ pub(crate) async fn ingest(
     } = to;
     let (mailbox, thread) = split_plus_address(address);
     let said = match read(mail, sender, (&mailbox, thread)) {
-        Some(ParsedEmail::Message(came)) => {
+        Some(ParsedEmail::Message(mut came)) => {
+            let server = to.settings.authserv_id.as_deref();
+            if server.is_some_and(|server| is_authenticated(mail, server, &came.from)) {
+                came.source = VerificationSource::EmailAuthentication;
+            }
             let taken = receive(state, *tenant, (account, channel), *came).await;
             taken.map(drop)
         }

@@ -90,13 +90,13 @@ fn reply_is_matched_to_its_conversation() {
 }
 
 #[test]
-fn reply_to_identifies_the_customer() {
+fn reply_to_is_not_the_sender() {
     let raw =
         format!("From: Shop <{MAILBOX}>\r\nReply-To: Hana <hana@mail.example>\r\nSubject: A question\r\n\r\nhello");
     let inbound = parse_message(raw.as_bytes());
     assert_eq!(
-        (&*inbound.from, inbound.name.as_deref()),
-        ("hana@mail.example", Some("Hana"))
+        (&*inbound.from, inbound.reply_to.as_deref(), inbound.name.as_deref()),
+        (MAILBOX, Some("hana@mail.example"), Some("Hana"))
     );
 }
 
@@ -161,6 +161,7 @@ fn mailer() -> EmailChannel {
         imap: None,
         user: None,
         password: None,
+        authserv_id: None,
         dkim: None,
         email_continuity: false,
     };

@@ -278,7 +278,11 @@ impl InvitationSender {
         }
         let account = &self.campaign.account;
         let account: ChannelAccount = state.resource(tenant, account).await?.ok_or_else(Problem::internal)?;
-        let (customer, _) = integrations::customer(state, tenant, &view).await?;
+        let (mut customer, is_unverified) = integrations::customer(state, tenant, &view).await?;
+        if is_unverified {
+            // Whoever claimed the address also chose the name, which would be their text in the business's message.
+            customer["name"] = Value::from("");
+        }
         let is_email = registry::capabilities(&account).address_kind == AddressKind::Email;
         let by_mail = customer["email"].as_str().filter(|_| is_email);
         let address = customer["addresses"][&account.channel].as_str().or(by_mail);

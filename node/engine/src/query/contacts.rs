@@ -36,7 +36,7 @@ impl Contacts {
     }
 }
 
-/// Returns the contacts that have the given address, such as an email address or phone number.
+/// Returns the contacts that have the given address, such as an email address or phone number, as a verified address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ContactsByAddress {
     /// The channel of the address.
@@ -46,6 +46,24 @@ pub struct ContactsByAddress {
 }
 
 impl ContactsByAddress {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<Profile>, EngineError> {
+        let mut found = replica.contacts().at(&self.channel, &self.address).map_err(internal)?;
+        let key = (self.channel, self.address);
+        found.retain(|profile| profile.addresses.get(&key).is_some_and(|source| source.is_verified()));
+        Ok(found)
+    }
+}
+
+/// Returns the contacts that have the given address, verified or not. Never use it to decide who a sender is.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ContactsByAnyAddress {
+    /// The channel of the address.
+    pub channel: Channel,
+    /// The normalized address.
+    pub address: String,
+}
+
+impl ContactsByAnyAddress {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<Profile>, EngineError> {
         replica.contacts().at(&self.channel, &self.address).map_err(internal)
     }

@@ -12,6 +12,7 @@ use routing::command::Value;
 use routing::contacts::{ContactUpdate, ContactUpdateRecord};
 use routing::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use routing::keys::CustomerNumber;
+use routing::verification::VerificationSource;
 use runtime::limits::MERGED_MAX;
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +30,10 @@ pub struct Profile {
     pub others: Vec<CustomerId>,
     /// The contact's custom fields, by name. The primary ID's value wins over those of merged IDs.
     pub fields: BTreeMap<String, Value>,
-    /// The contact's addresses, as `(channel, address)`.
-    pub addresses: BTreeSet<(Channel, String)>,
+    /// The source of each of `fields`.
+    pub field_sources: BTreeMap<String, VerificationSource>,
+    /// The contact's addresses, as `(channel, address)`, each with its source.
+    pub addresses: BTreeMap<(Channel, String), VerificationSource>,
     /// The time of the last update in Unix milliseconds, or 0 if the contact was never updated.
     pub changed_at_ms: Millis,
 }
@@ -41,7 +44,7 @@ impl Paged for Profile {
             Value::Text(text) => name.len() + text.len(),
             _ => name.len(),
         });
-        let addresses = self.addresses.iter().map(|(_, address)| address.len());
+        let addresses = self.addresses.keys().map(|(_, address)| address.len());
         fields.chain(addresses).sum()
     }
 }
@@ -50,7 +53,8 @@ impl Paged for Profile {
 #[derive(Default)]
 struct ContactFacts {
     fields: BTreeMap<String, Value>,
-    addresses: BTreeSet<(Channel, String)>,
+    field_sources: BTreeMap<String, VerificationSource>,
+    addresses: BTreeMap<(Channel, String), VerificationSource>,
     others: BTreeSet<CustomerId>,
     part_of: Option<CustomerId>,
     changed_at_ms: Millis,
@@ -63,8 +67,14 @@ impl ContactFacts {
             ContactUpdate::Fields(fields) => {
                 for (name, value) in fields {
                     match value {
-                        Some(value) => _ = self.fields.insert(name, value),
-                        None => _ = self.fields.remove(&name),
+                        Some(value) => {
+                            self.field_sources.insert(name.clone(), (&fact.by).into());
+                            self.fields.insert(name, value);
+                        }
+                        None => {
+                            self.field_sources.remove(&name);
+                            self.fields.remove(&name);
+                        }
                     }
                 }
             }
@@ -72,10 +82,11 @@ impl ContactFacts {
                 channel,
                 address,
                 theirs,
+                source,
             } => {
                 let address = (channel, address);
                 match theirs {
-                    true => _ = self.addresses.insert(address),
+                    true => add_address(&mut self.addresses, address, source),
                     false => _ = self.addresses.remove(&address),
                 }
             }
@@ -92,6 +103,18 @@ impl ContactFacts {
             // Feedback has its own table.
             ContactUpdate::Feedback(_) => {}
         }
+    }
+}
+
+/// Adds an address, unless it is already there as a verified one.
+fn add_address(
+    all: &mut BTreeMap<(Channel, String), VerificationSource>,
+    address: (Channel, String),
+    source: VerificationSource,
+) {
+    let known = all.entry(address).or_insert(source);
+    if !known.is_verified() {
+        *known = source;
     }
 }
 
@@ -179,6 +202,7 @@ impl CustomerRows<'_> {
             customer: main.clone(),
             others: Vec::new(),
             fields: told.fields,
+            field_sources: told.field_sources,
             addresses: told.addresses,
             changed_at_ms: told.changed_at_ms,
         };
@@ -192,7 +216,12 @@ impl CustomerRows<'_> {
             for (name, value) in told.fields {
                 profile.fields.entry(name).or_insert(value);
             }
-            profile.addresses.extend(told.addresses);
+            for (name, source) in told.field_sources {
+                profile.field_sources.entry(name).or_insert(source);
+            }
+            for (address, source) in told.addresses {
+                add_address(&mut profile.addresses, address, source);
+            }
             profile.changed_at_ms = profile.changed_at_ms.max(told.changed_at_ms);
             rest.extend(told.others);
             profile.others.push(other);

@@ -1,18 +1,21 @@
 //! Normalizes customer addresses, such as email addresses and phone numbers, and resolves the recipients of outbound
 //! conversations.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use policy::resources::ChannelAccount;
 use protocol::access::Identity;
-use routing::channels::{ChannelAddress, provider_id};
-use routing::ids::{CustomerId, TenantId};
-use routing::limits::CUSTOMER_MAX_BYTES;
+use routing::channels::ChannelAddress;
+use routing::ids::{Channel, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::AppState;
 use super::commands::Start;
+use crate::query;
+use crate::query::customers::Profile;
 
 /// Trims and lowercases an email address. An address without `@`, such as a phone number, is returned unchanged.
 pub fn normalize_email(address: String) -> String {
@@ -22,15 +25,75 @@ pub fn normalize_email(address: String) -> String {
     }
 }
 
-/// Returns the deterministic customer ID, `channel:address`, for a sender who is not a known contact. An overlong
-/// address is replaced by its hash.
+/// Returns the deterministic customer ID for a verified address that no contact has.
 pub fn generated_customer_id(channel: &str, address: &str) -> CustomerId {
-    let name = format!("{channel}:{address}");
-    CustomerId(match name.len() <= CUSTOMER_MAX_BYTES {
-        true => name,
-        // No provider has addresses this long. The hash keeps the ID stable.
-        false => format!("{channel}:{:016x}", provider_id(channel, address)),
-    })
+    CustomerId::of_address(channel, address)
+}
+
+/// How many IDs [`unverified_contact`] tries before it gives each message or call a contact of its own.
+const UNVERIFIED_IDS_MAX: usize = 32;
+
+/// Returns the contact that collects the messages or calls that merely claim to come from `address`, and whether it
+/// already has an address on record.
+///
+/// When staff merge such a contact or verify its address, they vouch for what it holds and not for what comes later.
+/// Later claims therefore get a new contact.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn unverified_contact(
+    state: &AppState,
+    tenant: TenantId,
+    channel: &Channel,
+    address: &str,
+) -> Result<(CustomerId, bool), Problem> {
+    let numbered = |number: u128| CustomerId::of_unverified_address(&channel.0, &format!("{address}#{number}"));
+    let first = CustomerId::of_unverified_address(&channel.0, address);
+    let candidates: Vec<CustomerId> = std::iter::once(first)
+        .chain((2..).map(numbered))
+        .take(UNVERIFIED_IDS_MAX)
+        .collect();
+    for customer in candidates {
+        let Some(profile) = state.query(tenant, query::Contact(customer.clone())).await? else {
+            return Ok((customer, false));
+        };
+        if is_only_a_claim(&profile) {
+            return Ok((customer, !profile.addresses.is_empty()));
+        }
+    }
+    Ok((numbered(runtime::clock::new_id()), false))
+}
+
+fn is_only_a_claim(profile: &Profile) -> bool {
+    let has_verified_address = profile.addresses.values().any(|source| source.is_verified());
+    profile.customer.is_unverified() && profile.others.is_empty() && !has_verified_address
+}
+
+/// Returns the unverified contacts that claim one of the verified addresses of `profile`. What they hold is probably
+/// the same person's data, so erasure includes them.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn unverified_claimants(
+    state: &AppState,
+    tenant: TenantId,
+    profile: &Profile,
+) -> Result<Vec<CustomerId>, Problem> {
+    let mut found = BTreeSet::new();
+    for ((channel, address), source) in &profile.addresses {
+        if !source.is_verified() {
+            continue;
+        }
+        // A number that is known from SMS also appears as a caller ID.
+        for channel in [channel.clone(), Channel("voice".to_owned())] {
+            let address = address.clone();
+            let all = state
+                .query(tenant, query::ContactsByAnyAddress { channel, address })
+                .await?;
+            found.extend(all.into_iter().filter(is_only_a_claim).map(|one| one.customer));
+        }
+    }
+    Ok(found.into_iter().collect())
 }
 
 /// The channel account and address through which an outbound conversation reaches the customer.
@@ -101,20 +164,4 @@ pub trait ChannelDrivers: Send + Sync {
         start: &Start,
         recipient: Recipient,
     ) -> Result<ChannelAddress, Problem>;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn generated_customer_id_is_stable_and_bounded() {
-        assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
-        let long = "x".repeat(200);
-        assert_eq!(
-            generated_customer_id("line", &long),
-            generated_customer_id("line", &long)
-        );
-        assert!(generated_customer_id("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
-    }
 }

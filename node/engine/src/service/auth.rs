@@ -139,6 +139,9 @@ pub enum AuthError {
     /// The named claim has the wrong type or an invalid value.
     #[error("the token's claim `{0}` is invalid")]
     ClaimInvalid(&'static str),
+    /// The customer ID in the `sub` claim is of a form that only the cluster generates.
+    #[error("the token's claim `sub` is a reserved customer ID: give your own IDs a prefix such as `user:`")]
+    ReservedSubject,
     /// The API key matches none of the configured admin keys.
     #[error("the API key is invalid")]
     UnknownAdminKey,
@@ -171,7 +174,7 @@ impl AuthError {
             Self::WrongAudience => "wrong_audience",
             Self::WrongIssuer => "wrong_issuer",
             Self::ClaimMissing(_) => "claim_missing",
-            Self::ClaimInvalid(_) => "claim_invalid",
+            Self::ClaimInvalid(_) | Self::ReservedSubject => "claim_invalid",
             Self::UnknownAdminKey => "unknown_admin_key",
             Self::UnknownAgent => "unknown_agent",
             Self::Disabled => "disabled",
@@ -293,6 +296,14 @@ impl Verifier {
         let subject = text(claims, "sub")?;
         if subject.is_empty() || subject.len() > routing::limits::CUSTOMER_MAX_BYTES {
             return Err(AuthError::ClaimInvalid("sub"));
+        }
+        if role == Role::Customer {
+            // Otherwise a user of the tenant's site who can choose their own ID would read someone else's conversations.
+            let customer = routing::ids::CustomerId(subject.to_owned());
+            let is_forged_visitor = customer.is_visitor() && signed_by.kid != protocol::token::visitor_key_id(tenant);
+            if customer.is_address() || is_forged_visitor {
+                return Err(AuthError::ReservedSubject);
+            }
         }
         let expires_at_s = claims
             .get("exp")

@@ -30,9 +30,6 @@ pub fn text_and_choices(body: &Text) -> (String, Vec<String>) {
     )
 }
 
-/// The name of the attachment that holds a complete inbound email, including its headers. Only staff can access it.
-pub const ORIGINAL_EMAIL: &str = "mail.eml";
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -326,6 +326,11 @@ pub struct EmailService {
     /// `email` attribute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub email_continuity: bool,
+    /// The name that your mail server writes at the start of its `Authentication-Results` headers (RFC 8601). The server
+    /// must add this header to every email. Without this setting, no sender is verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 254, example = "mx.shop.example")]
+    pub authserv_id: Option<String>,
     /// DKIM settings (RFC 6376) for signing outgoing email. Omit them if your mail server already signs messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dkim: Option<Dkim>,

@@ -39,6 +39,8 @@ pub enum MessageAuthor {
     System,
     /// An external participant, such as a courier, identified by display name.
     External(String),
+    /// Someone else who wrote into an email thread, identified by their address. Only staff see their messages.
+    ThirdParty(String),
 }
 
 /// Returns whether a transcript entry of this kind may change who can access the conversation. After such an entry,
@@ -52,6 +54,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
             | EntryKind::CallbackRequested { .. }
             | EntryKind::Rated { .. }
             | EntryKind::File { .. }
+            | EntryKind::Sender { .. }
             | EntryKind::ExternalParticipant { .. }
     )
 }
@@ -89,6 +92,7 @@ impl Viewer {
             Author::Supervisor(who) => MessageAuthor::Supervisor((self == Self::Staff).then(|| who.clone())),
             Author::System => MessageAuthor::System,
             Author::External { name } => MessageAuthor::External(name.clone()),
+            Author::ThirdParty { address } => MessageAuthor::ThirdParty(address.clone()),
         }
     }
 

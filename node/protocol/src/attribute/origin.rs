@@ -11,13 +11,47 @@
 
 use std::collections::BTreeMap;
 
+use routing::channels::TELEPHONE_LINE;
 use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
+use routing::verification::VerificationSource;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::access::{Denied, Identity, STAFF};
 
 /// The prefix that routing rules use to refer to a conversation's tags. For example, `'tag.press' in trusted` tests for
 /// the tag `press`.
 pub const TAG: &str = "tag.";
+
+/// Whether an address, contact field or attribute is verified, and by what.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Verification {
+    /// Whether something other than the customer's or sender's own word vouches for the value.
+    pub verified: bool,
+    /// Where the value comes from.
+    pub source: VerificationSource,
+}
+
+impl From<VerificationSource> for Verification {
+    fn from(source: VerificationSource) -> Self {
+        Self {
+            verified: source.is_verified(),
+            source,
+        }
+    }
+}
+
+/// Returns the verification of each of a conversation's attributes, which follows from the prefix of its name.
+pub fn verification_of(all: &BTreeMap<String, Value>) -> BTreeMap<String, Verification> {
+    let source = |name: &str| match name {
+        TELEPHONE_LINE => VerificationSource::Provider,
+        "phone" if all.contains_key(TELEPHONE_LINE) => VerificationSource::CallerId,
+        _ if name.starts_with(TOKEN) => VerificationSource::Token,
+        _ if name.starts_with(STAFF) => VerificationSource::Staff,
+        _ => VerificationSource::Customer,
+    };
+    all.keys().map(|name| (name.clone(), source(name).into())).collect()
+}
 
 /// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
 /// from the names.

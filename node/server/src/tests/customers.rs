@@ -37,9 +37,12 @@ async fn contact_updates_are_validated_and_stored() {
     )
     .await;
     let ann = known(&rig, "ann").await;
+    let mut address = mail("ann");
+    address["verification"] = json!({ "verified": true, "source": "staff" });
+    assert_eq!(ann["field_verification"], json!({ "plan": address["verification"] }));
     assert_eq!(
         (&ann["fields"], &ann["addresses"]),
-        (&json!({ "plan": "gold" }), &json!([mail("ann")]))
+        (&json!({ "plan": "gold" }), &json!([address]))
     );
 
     let path = "/v1/contacts/ann";
@@ -151,12 +154,16 @@ async fn contacts_can_be_merged_and_unmerged() {
 #[tokio::test]
 async fn a_visitor_who_signs_in_keeps_their_chat() {
     let rig = rig().await;
+    let widget = json!({ "origins": ["https://shop.example"] });
+    rig.resource("widget", "site", widget).await.ok();
+    let path = format!("/v1/widgets/{OWN_TENANT}/site");
+    let request = TestNode::request("POST", &path, None, Some("{}".to_owned()));
+    let issued = TestNode::send(&rig.public, request).await.ok();
+    let guest = issued["token"].as_str().unwrap();
+    let me = rig.get("/v1/me", guest).await.ok();
+    let guest_id = me["customer"].as_str().unwrap();
     let started = rig
-        .post(
-            "/v1/conversations",
-            &customer("guest-7"),
-            json!({ "message": { "text": "hello" } }),
-        )
+        .post("/v1/conversations", guest, json!({ "message": { "text": "hello" } }))
         .await;
     let chat = format!(
         "/v1/conversations/{}",
@@ -173,26 +180,22 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
             .await;
         assert_eq!(refused.problem(), (422, "token_invalid"));
     }
-    rig.post(
-        "/v1/me/identify",
-        &customer("ann"),
-        json!({ "visitor": customer("guest-7") }),
-    )
-    .await
-    .ok();
+    rig.post("/v1/me/identify", &customer("ann"), json!({ "visitor": guest }))
+        .await
+        .ok();
     let shown = rig.get(&chat, &customer("ann")).await.ok();
     assert_eq!((&shown["customer"], &shown["last_seq"]), (&json!("ann"), &json!(1)));
     assert_eq!(
-        rig.get(&chat, &customer("guest-7")).await.status,
+        rig.get(&chat, guest).await.status,
         404,
         "the visitor's token no longer has access"
     );
     let seen = rig.get(&format!("{chat}/entries"), &supervisor()).await.ok();
     assert_eq!(
         seen["entries"][1]["content"],
-        json!({ "kind": "identified", "was": "guest-7" })
+        json!({ "kind": "identified", "was": guest_id })
     );
-    assert_eq!(known(&rig, "guest-7").await["customer"], "ann");
+    assert_eq!(known(&rig, guest_id).await["customer"], "ann");
 }
 
 #[tokio::test]

@@ -34,7 +34,9 @@ pub(crate) fn close(
         Author::Customer | Author::System => {}
         Author::Agent { agent, epoch } => _ = validate::owner(d, id, *agent, *epoch)?,
         Author::Supervisor(principal) => validate::staff(d, principal)?,
-        Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
+        Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
+            return Err(validate::not_yours());
+        }
     }
     let (outcome, resolved) = classify_outcome(d, id, by, resolved)?;
     note_disposition(d, id, disposition)?;
@@ -386,7 +388,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     match by {
         Author::Customer | Author::System => {}
         Author::Agent { agent, .. } if row.offers.last_agent == Some(*agent) => {}
-        Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } => {
+        Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
             return Err(validate::not_yours());
         }
         Author::Supervisor(principal) => validate::staff(d, principal)?,

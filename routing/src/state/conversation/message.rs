@@ -44,6 +44,7 @@ pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Re
         Author::Participant { agent } => _ = participants::may_speak(d, id, *agent)?,
         Author::External { name } if row.features().external_participants.iter().any(|one| one.name == *name) => {}
         Author::External { .. } => return Err(validate::not_yours()),
+        Author::ThirdParty { .. } => {}
     }
     Ok(())
 }
@@ -67,7 +68,11 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     let answers = match &author {
         Author::Agent { .. } => true,
         Author::Participant { agent } => participants::may_speak(d, id, *agent)?,
-        Author::Customer | Author::Supervisor(_) | Author::System | Author::External { .. } => false,
+        Author::Customer
+        | Author::Supervisor(_)
+        | Author::System
+        | Author::External { .. }
+        | Author::ThirdParty { .. } => false,
     };
     let seq = match &author {
         Author::Customer => post_from_customer(d, id, said)?,

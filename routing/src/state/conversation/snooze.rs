@@ -108,7 +108,9 @@ pub(crate) fn snooze_until(
         Author::Supervisor(principal) => validate::staff(d, principal)?,
         Author::Customer if !owned => {}
         Author::System => {}
-        Author::Customer | Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
+        Author::Customer | Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
+            return Err(validate::not_yours());
+        }
     }
     match stage {
         Stage::Waiting | Stage::Scheduled => {}
@@ -167,7 +169,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
             }
             wanted_by = Some((*agent, limits::LAST_AGENT_WAIT_MS));
         }
-        Author::External { .. } => return Err(validate::not_yours()),
+        Author::External { .. } | Author::ThirdParty { .. } => return Err(validate::not_yours()),
     }
     begin(d, id, wanted_by)?;
     Ok(d.receipt_for(id))
@@ -294,7 +296,7 @@ pub(crate) fn request_callback(
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
         Author::Supervisor(principal) => validate::staff(d, principal)?,
-        Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } => {
+        Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
             return Err(validate::not_yours());
         }
     }

@@ -40,7 +40,9 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::Customer => start::is_present(d, id)?,
         Author::System => {}
         Author::Supervisor(principal) => validate::staff(d, principal)?,
-        Author::Participant { .. } | Author::External { .. } => return Err(validate::not_yours()),
+        Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
+            return Err(validate::not_yours());
+        }
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
             crate::state::draft::must_be_connected(d.agent(owner)?)?;

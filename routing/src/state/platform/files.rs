@@ -114,6 +114,7 @@ pub(crate) fn finish(
         media_type: media_type.clone(),
         bytes,
     };
+    let staff_only = !said.for_customer();
     let receipt = message::post(d, conversation, said)?;
     if let Some(seq) = receipt.seq {
         // A file that directly follows an automatic reply by the same author is an attachment of that reply.
@@ -139,6 +140,7 @@ pub(crate) fn finish(
         sha256,
         at_ms: d.at_ms,
         elsewhere,
+        staff_only,
     })));
     Ok(receipt)
 }
@@ -149,12 +151,17 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
     let row = d.conversation(conversation)?;
     let participants = &row.features().external_participants;
     let external = |customer: &CustomerId| participants.iter().find(|one| one.customer == *customer);
+    let sender = |customer: &CustomerId| row.delivery().senders.iter().find(|(sender, _)| sender == customer);
     Ok(match by {
-        Principal::Customer(customer) if *customer != *row.customer => match external(customer) {
-            Some(participant) => Author::External {
+        Principal::Customer(customer) if *customer != *row.customer => match (sender(customer), external(customer)) {
+            (Some((_, author)), _) => author.clone(),
+            (None, Some(participant)) => Author::External {
                 name: participant.name.clone(),
             },
-            None => Author::Customer,
+            (None, None) if customer.is_address() => Author::ThirdParty {
+                address: customer.0.clone(),
+            },
+            (None, None) => Author::Customer,
         },
         Principal::Customer(_) => Author::Customer,
         Principal::Agent(agent) if row.stage.agent() == Some(*agent) => Author::Agent {

@@ -5,8 +5,11 @@
 
 use super::outbox;
 use super::outbox::push_bounded;
-use crate::channels::{AUTOMATIC, CAMPAIGN, ChannelAddress, DeliveryStatus, EMAIL, ProviderId, SUBJECT, SentMessage};
-use crate::command::{Author, Body, Reader, Value};
+use crate::channels::{
+    AUTOMATIC, CAMPAIGN, ChannelAddress, DeliveryStatus, EMAIL, IN_REPLY_TO, ProviderId, RECIPIENT, SUBJECT,
+    SentMessage,
+};
+use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::known_bugs;
@@ -17,10 +20,13 @@ use crate::state::conversation::{close, message};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
+use crate::verification::SenderClaim;
 
 /// An inbound message from a channel provider.
 pub(crate) struct Received<'a> {
     pub from: &'a ChannelAddress,
+    /// What is known about the sender, or `None` if the channel's provider vouches for their address.
+    pub claim: Option<&'a SenderClaim>,
     pub provider: ProviderId,
     /// The conversation that the message replies to, if the message identifies one.
     pub thread: Option<ConversationId>,
@@ -36,6 +42,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     validate::name("account", &came.from.account)?;
     validate::body(came.body)?;
     validate::length("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    let reply_to = came.claim.and_then(|claim| claim.reply_to.as_deref());
+    validate::length("address", reply_to.map_or(0, str::len), limits::ADDRESS_MAX_BYTES)?;
     let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {
@@ -50,13 +58,16 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         });
     }
     let by_program = (who.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
+    let customer = who.customer;
+    // Anyone can claim an unverified address, so it joins only a conversation whose ID it knows.
+    let is_verified = came.claim.is_none_or(|claim| claim.source.is_verified());
     let place = match thread {
         Some(thread) => Some(thread),
         // An email that is not a reply to one of ours is about a different topic.
-        None if who.attributes.contains_key(SUBJECT) => None,
+        None if !is_verified || who.attributes.contains_key(SUBJECT) => None,
         None => last_addressed(d, &beside, &theirs, came.from),
     };
-    if let Some((id, author)) = place.and_then(|id| Some((id, external_author(d, id, came.from)?)))
+    if let Some((id, author)) = place.and_then(|id| Some((id, other_author(d, id, customer, came)?)))
         && d.conversation(id)?.open()
     {
         let said = EntryKind::Message {
@@ -64,17 +75,26 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             body: came.body.clone(),
         };
         let receipt = message::post(d, id, said)?;
-        let by_program = receipt.seq.filter(|_| by_program);
-        record_inbound(d, id, came.provider, by_program.map(|seq| (seq, author)))?;
+        record_inbound(d, id, came, (customer, author), receipt.seq, by_program)?;
         return Ok(receipt);
     }
-    // An external participant cannot reopen another customer's closed conversation.
-    let thread = thread.filter(|id| external_author(d, *id, came.from).is_none());
+    // Only its customer continues a conversation. Anyone else gets one of their own, which refers to it.
+    let is_own = |id: &ConversationId| {
+        external_author(d, *id, came.from).is_none()
+            && d.conversation(*id)
+                .is_ok_and(|row| is_from_customer(row, customer, came))
+    };
+    let answered = thread.filter(|id| !is_own(id) && external_author(d, *id, came.from).is_none());
+    let answered = answered.map(|id| Value::Text(id.to_string()));
+    let thread = thread.filter(is_own);
     let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_continue(d, row));
     let is_last = |id: &&ConversationId| {
         let row = d.conversation(**id);
         row.is_ok_and(|row| {
-            let is_about_it = who.attributes.get(SUBJECT) == row.attributes.get(SUBJECT);
+            let is_about_it = match &answered {
+                Some(answered) => row.attributes.get(IN_REPLY_TO) == Some(answered),
+                None => is_verified && who.attributes.get(SUBJECT) == row.attributes.get(SUBJECT),
+            };
             *row.channel == *who.channel && (row.open() || came.continues_recent) && is_about_it
         }) && continues_recent(id)
     };
@@ -91,17 +111,12 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             let is_full = start::check_customer_limits(d, &who).is_err();
             theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
         });
-    let customer = who.customer;
     let is_automatic = place.is_some() && by_program;
     let receipt = match place {
         Some(id) => {
             // Set the message's attributes, such as its subject and whether it is automated, before an agent or bot
             // sees it.
-            let by_customer = is_from_customer(d.conversation(id)?, customer, came);
-            let said = who
-                .attributes
-                .iter()
-                .filter(|(name, _)| by_customer || *name == AUTOMATIC);
+            let said = who.attributes.iter();
             let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
             // If the attributes exceed a limit, drop them but still accept the message.
             _ = message::update_attributes(d, id, &said, message::AttributeSource::Client);
@@ -124,31 +139,60 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         }
     };
     let id = receipt.conversation.ok_or(Rejection::NothingOutstanding)?;
-    // Accept messages from the recipients of a forwarded email, but keep sending replies to the customer. Never switch
-    // to an automated sender's address.
-    let reach = (is_from_customer(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
+    if place.is_none() && answered.is_some() {
+        let link = [(IN_REPLY_TO.to_owned(), answered)].into();
+        message::update_attributes(d, id, &link, message::AttributeSource::Automation)?;
+    }
+    // `Reply-To` applies only to the conversations of the contact that was created for it, so it cannot divert others.
+    let is_theirs = *d.conversation(id)?.customer == *customer;
+    let sender = match reply_to.filter(|_| is_theirs) {
+        Some(address) => ChannelAddress {
+            account: came.from.account.clone(),
+            address: address.into(),
+        },
+        None => came.from.clone(),
+    };
+    // Never switch to an automated sender's address.
+    let reach = (!is_automatic).then_some(sender);
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.update_delivery(|delivery| {
         delivery.reach = reach.or(delivery.reach.take());
         delivery.last_message_ms = at_ms;
     });
-    let by_program = receipt.seq.filter(|_| by_program);
-    record_inbound(d, id, came.provider, by_program.map(|seq| (seq, Author::Customer)))?;
+    record_inbound(d, id, came, (customer, Author::Customer), receipt.seq, by_program)?;
     Ok(receipt)
 }
 
-/// Records the provider's message ID for deduplication, and marks the entry as an automatic reply if `by_program` is
-/// set.
+/// Records the provider's message ID for deduplication, and who sent the message `seq`. Marks the message as an
+/// automatic reply if `by_program` is set.
 fn record_inbound(
     d: &mut Draft<'_>,
     id: ConversationId,
-    provider: ProviderId,
-    by_program: Option<(Seq, Author)>,
+    came: &Received<'_>,
+    (sender, author): (&CustomerId, Author),
+    seq: Option<Seq>,
+    by_program: bool,
 ) -> Result<(), Rejection> {
+    let mut entries = Vec::from_iter(seq);
+    if let (Some(of), Some(claim)) = (seq, came.claim) {
+        let entry = EntryKind::Sender {
+            of,
+            address: came.from.address.to_string(),
+            source: claim.source,
+            reply_to: claim.reply_to.clone(),
+        };
+        // The attachments of an automatic reply are recognized by following its last entry.
+        entries.push(d.entry(id, entry)?);
+    }
+    let is_other = *d.conversation(id)?.customer != *sender;
     d.conversation_mut(id)?.update_delivery(|delivery| {
-        push_bounded(&mut delivery.received, provider);
-        if let Some(said) = by_program {
-            push_bounded(&mut delivery.automatic_replies, said);
+        push_bounded(&mut delivery.received, came.provider);
+        for seq in entries.into_iter().filter(|_| by_program) {
+            push_bounded(&mut delivery.automatic_replies, (seq, author.clone()));
+        }
+        if is_other {
+            delivery.senders.retain(|(known, _)| known != sender);
+            push_bounded(&mut delivery.senders, (sender.clone(), author));
         }
     });
     Ok(())
@@ -182,14 +226,38 @@ fn external_author(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> 
     Some(Author::External { name })
 }
 
-/// Returns whether an inbound message appears to come from the conversation's customer, judging by the customer ID or
-/// the sender's address.
+/// Returns the author to record if the sender writes into the conversation as someone other than its customer.
+fn other_author(d: &Draft<'_>, id: ConversationId, customer: &CustomerId, came: &Received<'_>) -> Option<Author> {
+    let row = d.conversation(id).ok()?;
+    // The owner of an address that was merely typed is not a bystander. They were written to, and need an answer that
+    // whoever typed it cannot read, so they get a conversation of their own.
+    let was_addressed = row.delivery().reach.as_ref() == Some(came.from) || holds_address(row, EMAIL, came);
+    let is_third_party = !was_addressed && !is_from_customer(row, customer, came);
+    let third_party = is_third_party.then(|| Author::ThirdParty {
+        address: came.from.address.to_string(),
+    });
+    external_author(d, id, came.from).or(third_party)
+}
+
+/// Returns whether the sender's address is that of the conversation's customer.
+///
+/// Whoever holds the customer's token reads the conversation. Unless no token can exist, something other than the
+/// customer's own word must therefore tie the address to them.
 fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
-    let is_given =
-        |value: &Value| matches!(value, Value::Text(address) if address.eq_ignore_ascii_case(&came.from.address));
+    let owner = came.claim.and_then(|claim| claim.owner.as_ref());
+    let is_verified_as = |prefix: &str| holds_address(row, &format!("{prefix}{EMAIL}"), came);
     *row.customer == *customer
-        || row.delivery().reach.as_ref() == Some(came.from)
-        || row.attributes.get(EMAIL).is_some_and(is_given)
+        || owner == Some(&*row.customer)
+        || (row.customer.is_address() && row.delivery().reach.as_ref() == Some(came.from))
+        || holds_address(row, RECIPIENT, came)
+        || is_verified_as(TOKEN_ATTRIBUTES)
+        || is_verified_as(STAFF_ATTRIBUTES)
+}
+
+/// Returns whether the conversation's attribute `name` is the sender's address.
+fn holds_address(row: &Conversation, name: &str, came: &Received<'_>) -> bool {
+    let value = row.attributes.get(name);
+    matches!(value, Some(Value::Text(address)) if address.trim().eq_ignore_ascii_case(&came.from.address))
 }
 
 /// Records the delivery status of an outbound message. The status can arrive before the provider has returned the

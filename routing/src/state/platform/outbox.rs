@@ -46,7 +46,9 @@ pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let written = d.changes.events.iter().filter_map(|event| {
         let Event::Entry(entry) = event else { return None };
         match &entry.kind {
-            EntryKind::Message { author, .. } | EntryKind::File { author, .. } if *author != Author::Customer => {
+            EntryKind::Message { author, .. } | EntryKind::File { author, .. }
+                if *author != Author::Customer && entry.kind.for_customer() =>
+            {
                 Some((entry.conversation, entry.seq, author.clone()))
             }
             _ => None,

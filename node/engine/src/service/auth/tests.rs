@@ -334,3 +334,23 @@ fn admin_key_resolves_to_its_name() {
     assert_eq!(AdminKeys::new(&[]).check("x"), Err(AuthError::UnknownAdminKey));
     assert_eq!(format!("{keys:?}"), "[\"ops\", \"ci\"]");
 }
+
+#[test]
+fn a_tenant_cannot_sign_for_generated_customer_ids() {
+    let with_subject = |subject: &str| {
+        let subject = subject.to_owned();
+        verify(&hs(&Grant { subject, ..grant() })).map(drop)
+    };
+    for reserved in [
+        "email:hana@example.org",
+        "sms:+819012345678",
+        "channel:line:U1",
+        "unverified:email:hana@example.org",
+        "visitor-0123456789abcdef0123",
+    ] {
+        assert_eq!(with_subject(reserved), Err(AuthError::ReservedSubject), "{reserved}");
+    }
+    for own in ["auth0|123", "user:42", "hana@example.org"] {
+        assert_eq!(with_subject(own), Ok(()), "{own}");
+    }
+}

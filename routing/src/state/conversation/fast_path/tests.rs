@@ -153,6 +153,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
         },
         8 => Command::ReceiveMessage {
             from: reach("hana"),
+            claim: None,
             provider: bits.into(),
             thread: Some(conversation),
             continues_recent: true,

@@ -58,6 +58,9 @@ pub(crate) struct Delivery {
     pub last_message_ms: Millis,
     /// The sequence numbers and authors of the latest automatic replies, such as out-of-office emails.
     pub automatic_replies: Vec<(Seq, Author)>,
+    /// The latest senders who wrote under another ID than the conversation's customer, each with the author that their
+    /// message was recorded as. Their attachments get the same author.
+    pub senders: Vec<(crate::ids::CustomerId, Author)>,
     pub outbox: Outbox,
 }
 

@@ -1,0 +1,95 @@
+//! Decides which contact an inbound message belongs to.
+
+use engine::service::addresses::{generated_customer_id, unverified_contact};
+use engine::{AppState, query};
+use routing::contacts::ContactUpdate;
+use routing::ids::{Channel, CustomerId, TenantId};
+use routing::verification::{SenderClaim, VerificationSource};
+use runtime::problem::Problem;
+
+use crate::message::InboundMessage;
+
+/// The sender of an inbound message.
+pub(crate) struct Sender {
+    /// The customer of the conversation that the message starts, if it starts one.
+    pub customer: CustomerId,
+    /// The address to add to the customer's contact, if it is not there yet.
+    pub new_address: Option<ContactUpdate>,
+    /// The contact that has the sender's address as a verified address.
+    pub owner: Option<CustomerId>,
+    /// `None` if the channel's provider vouches for the sender.
+    pub claim: Option<Box<SenderClaim>>,
+}
+
+impl Sender {
+    /// Finds the sender's contact. New IDs are derived from the address, so that concurrent first messages get the same
+    /// customer.
+    pub(crate) async fn of(
+        state: &AppState,
+        tenant: TenantId,
+        channel: &Channel,
+        message: &InboundMessage,
+    ) -> Result<Self, Problem> {
+        let from = &message.from;
+        let question = query::ContactsByAddress {
+            channel: channel.clone(),
+            address: from.clone(),
+        };
+        let owner = state.query(tenant, question).await?.into_iter().next();
+        let owner = owner.map(|profile| profile.customer);
+        let (customer, is_known) = match &message.reply_to {
+            // Replies go to an address that nothing vouches for, so neither address may lead to its owner's history.
+            // This also keeps the users of a web form apart, who all have the form's address in `From`.
+            Some(reply_to) => unverified_contact(state, tenant, channel, &format!("{from},{reply_to}")).await?,
+            None if !message.source.is_verified() => unverified_contact(state, tenant, channel, from).await?,
+            None => match &owner {
+                Some(owner) => (owner.clone(), true),
+                None => (generated_customer_id(&channel.0, from), false),
+            },
+        };
+        let (address, source) = match &message.reply_to {
+            Some(reply_to) => (reply_to, VerificationSource::ReplyTo),
+            None => (from, message.source),
+        };
+        let new_address = (!is_known).then(|| ContactUpdate::Address {
+            channel: channel.clone(),
+            address: address.clone(),
+            theirs: true,
+            source,
+        });
+        let claim = (source != VerificationSource::Provider).then(|| {
+            Box::new(SenderClaim {
+                source: message.source,
+                reply_to: message.reply_to.clone(),
+                owner: owner.clone(),
+            })
+        });
+        Ok(Self {
+            customer,
+            new_address,
+            owner,
+            claim,
+        })
+    }
+
+    /// Returns the contact whose consent an opt-out from this sender withdraws, if any.
+    ///
+    /// An unverified message speaks for the address's owner only if it answers one of the owner's conversations, as the
+    /// unsubscribe link of a campaign does.
+    pub(crate) async fn consenting_contact(
+        &self,
+        state: &AppState,
+        tenant: TenantId,
+        message: &InboundMessage,
+    ) -> Result<Option<CustomerId>, Problem> {
+        if message.source.is_verified() {
+            return Ok(Some(self.owner.as_ref().unwrap_or(&self.customer).clone()));
+        }
+        let Some(thread) = message.thread else {
+            return Ok(None);
+        };
+        let view = state.query(tenant, query::Conversation(thread)).await?;
+        let customer = view.map(|view| view.customer);
+        Ok(customer.filter(|customer| self.owner.as_ref() == Some(customer)))
+    }
+}

@@ -1,0 +1,222 @@
+//! Tests that an unverified address opens nothing but its own conversation.
+
+use serde_json::{Value, json};
+use testing::{OWN_TENANT, TestNode, customer, supervisor};
+
+use crate::email::inbound::{IngestResult, TenantMailbox, ingest};
+
+const MAILBOX: &str = "support@shop.example";
+const HANA: &str = "hana@example.org";
+const AUTHENTICATED: &str = "Authentication-Results: mx.shop.example; dmarc=pass header.from=example.org\r\n";
+
+fn mailbox() -> Value {
+    json!({"address": MAILBOX, "smtp": "smtp://127.0.0.1:9", "authserv_id": "mx.shop.example"})
+}
+
+async fn rig() -> TestNode {
+    let rig = crate::tests::rig().await;
+    let account = json!({"channel": "email", "email": mailbox()});
+    rig.resource("channel", "mailbox", account).await.ok();
+    let widget = json!({"origins": ["https://shop.example"]});
+    rig.resource("widget", "site", widget).await.ok();
+    rig
+}
+
+async fn visitor(rig: &TestNode, previous: Option<&str>) -> String {
+    let (path, body) = (format!("/v1/widgets/{OWN_TENANT}/site"), json!({"token": previous}));
+    let request = TestNode::request("POST", &path, None, Some(body.to_string()));
+    let issued = TestNode::send(&rig.public, request).await.ok();
+    issued["token"].as_str().unwrap().to_owned()
+}
+
+async fn chat(rig: &TestNode, token: &str, attributes: Value) -> String {
+    let body = json!({"message": {"text": "hello"}, "attributes": attributes});
+    let started = rig.post("/v1/conversations", token, body).await.ok();
+    started["receipt"]["conversation"].as_str().unwrap().to_owned()
+}
+
+async fn entries(rig: &TestNode, conversation: &str, token: &str) -> Vec<Value> {
+    let path = format!("/v1/conversations/{conversation}/entries");
+    let page = rig.get(&path, token).await.ok();
+    let all = page["entries"].as_array().unwrap().iter();
+    all.map(|entry| entry["content"].clone()).collect()
+}
+
+/// Delivers an email whose text is unique in the test, and returns the conversation that it landed in.
+async fn deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>, text: &str) -> Value {
+    let to = TenantMailbox {
+        tenant: OWN_TENANT,
+        account: "mailbox".to_owned(),
+        channel: "email".to_owned(),
+        settings: serde_json::from_value(mailbox()).unwrap(),
+    };
+    let recipient = match thread {
+        Some(thread) => MAILBOX.replace('@', &format!("+{}@", &thread[5..])),
+        None => MAILBOX.to_owned(),
+    };
+    let mail = format!("{headers}From: {from}\r\nSubject: My order\r\n\r\n{text}");
+    let result = ingest(&rig.state, &to, (&recipient, from), mail.as_bytes()).await;
+    assert!(matches!(result, IngestResult::Accepted));
+    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
+    for conversation in page["conversations"].as_array().unwrap() {
+        let all = entries(rig, id(conversation), &supervisor()).await;
+        if all.iter().any(|entry| entry["body"]["text"] == text) {
+            return conversation.clone();
+        }
+    }
+    panic!("no conversation has the email `{text}`");
+}
+
+fn id(conversation: &Value) -> &str {
+    conversation["conversation"].as_str().unwrap()
+}
+
+fn last_of_kind<'a>(entries: &'a [Value], kind: &str) -> &'a Value {
+    entries.iter().rfind(|entry| entry["kind"] == kind).unwrap()
+}
+
+#[tokio::test]
+async fn only_authenticated_email_joins_the_contact_of_its_address() {
+    let rig = rig().await;
+    let address = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), address)
+        .await
+        .ok();
+    let real = deliver(&rig, HANA, AUTHENTICATED, None, "first").await;
+    assert_eq!(real["customer"], "hana");
+    assert_eq!(id(&deliver(&rig, HANA, AUTHENTICATED, None, "second").await), id(&real));
+
+    let claimed = deliver(&rig, HANA, "", None, "third").await;
+    assert_eq!(claimed["customer"], "unverified:email:hana@example.org");
+    let again = deliver(&rig, HANA, "", None, "fourth").await;
+    assert_eq!(again["customer"], claimed["customer"]);
+    assert_ne!(id(&again), id(&claimed), "a subject is no proof");
+    let reply = deliver(&rig, HANA, "", Some(id(&claimed)), "fifth").await;
+    assert_eq!(id(&reply), id(&claimed));
+
+    let found = rig
+        .get(&format!("/v1/contacts?address={HANA}"), &supervisor())
+        .await
+        .ok();
+    let contacts = found["customers"].as_array().unwrap().iter();
+    let sources: Vec<&Value> = contacts
+        .map(|one| &one["addresses"][0]["verification"]["source"])
+        .collect();
+    assert_eq!(sources, [&json!("staff"), &json!("from_header")]);
+
+    let merge = json!({"merged_id": claimed["customer"]});
+    rig.post("/v1/contacts/hana/merge", &supervisor(), merge).await.ok();
+    let later = deliver(&rig, HANA, "", None, "sixth").await;
+    assert_eq!(later["customer"], "unverified:email:hana@example.org#2");
+}
+
+#[tokio::test]
+async fn reply_to_does_not_prove_identity() {
+    for authentication in ["", AUTHENTICATED] {
+        let rig = rig().await;
+        let hers = deliver(&rig, HANA, authentication, None, "When does it come?").await;
+        let headers = format!("{authentication}Reply-To: {HANA}\r\n");
+        let other = deliver(&rig, "ken@example.org", &headers, None, "Use my new address.").await;
+        assert_ne!(other["customer"], hers["customer"]);
+        let shown = entries(&rig, id(&other), &supervisor()).await;
+        let sender = last_of_kind(&shown, "sender");
+        assert_eq!(
+            (&sender["address"], &sender["reply_to"]),
+            (&json!("ken@example.org"), &json!(HANA))
+        );
+        assert_eq!(sender["verification"]["verified"], !authentication.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_typed_address_does_not_bring_its_owners_mail() {
+    let rig = rig().await;
+    let token = visitor(&rig, None).await;
+    let chat = chat(&rig, &token, json!({"email": HANA})).await;
+    let before = entries(&rig, &chat, &token).await;
+    let own = deliver(&rig, HANA, AUTHENTICATED, Some(&chat), "It is 1 Example Street.").await;
+    assert_eq!(own["attributes"]["staff.in_reply_to"], chat);
+    let more = deliver(&rig, HANA, AUTHENTICATED, Some(&chat), "Second floor.").await;
+    assert_eq!(id(&more), id(&own));
+    deliver(&rig, "hana@work.example", "", Some(&chat), "From my other address.").await;
+    assert_eq!(entries(&rig, &chat, &token).await, before);
+    assert_eq!(
+        rig.get(&format!("/v1/conversations/{}", id(&own)), &token).await.status,
+        404
+    );
+}
+
+#[tokio::test]
+async fn third_parties_and_original_emails_are_for_staff() {
+    let rig = rig().await;
+    let (hana, address) = (
+        customer("hana"),
+        json!({"add_addresses": [{"channel": "email", "address": HANA}]}),
+    );
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), address)
+        .await
+        .ok();
+    let chat = chat(&rig, &hana, json!({})).await;
+    for (from, author) in [
+        (
+            "supplier@example.net",
+            json!({"role": "third_party", "address": "supplier@example.net"}),
+        ),
+        (HANA, json!({"role": "customer"})),
+    ] {
+        assert_eq!(id(&deliver(&rig, from, "", Some(&chat), from).await), chat);
+        let shown = entries(&rig, &chat, &supervisor()).await;
+        let original = last_of_kind(&shown, "file");
+        assert_eq!(
+            (&last_of_kind(&shown, "message")["author"], &original["author"]),
+            (&author, &author)
+        );
+        for route in ["", "/link"] {
+            let path = format!("/v1/files/{}{route}", original["file"].as_str().unwrap());
+            assert_eq!(rig.get(&path, &supervisor()).await.status, 200);
+            assert_eq!(rig.get(&path, &hana).await.status, 404);
+        }
+    }
+    let seen = entries(&rig, &chat, &hana).await;
+    let texts: Vec<&Value> = seen.iter().map(|entry| &entry["body"]["text"]).collect();
+    assert_eq!(texts, [&json!("hello"), &json!(HANA)]);
+}
+
+#[tokio::test]
+async fn identify_only_takes_a_visitor() {
+    let rig = rig().await;
+    let (hana, ken) = (customer("hana"), customer("ken"));
+    let (guest, other) = (visitor(&rig, None).await, visitor(&rig, None).await);
+    let identify = async |caller: &str, visitor: &str| {
+        let body = json!({"visitor": visitor});
+        rig.post("/v1/me/identify", caller, body).await.status.as_u16()
+    };
+    assert_eq!(identify(&guest, &hana).await, 403);
+    assert_eq!(identify(&guest, &other).await, 403);
+    assert_eq!(identify(&ken, &hana).await, 422);
+    assert_eq!(identify(&hana, &guest).await, 200);
+    assert_eq!(identify(&hana, &guest).await, 200, "a retry succeeds");
+    assert_eq!(identify(&ken, &guest).await, 422);
+
+    let renewed = visitor(&rig, Some(&guest)).await;
+    let (before, after) = (
+        rig.get("/v1/me", &guest).await.ok(),
+        rig.get("/v1/me", &renewed).await.ok(),
+    );
+    assert_ne!(before["customer"], after["customer"], "a linked visitor is not renewed");
+}
+
+#[tokio::test]
+async fn staff_see_which_attributes_are_verified() {
+    let rig = rig().await;
+    let hana = customer("hana");
+    let path = format!("/v1/conversations/{}", chat(&rig, &hana, json!({"plan": "gold"})).await);
+    let checked = json!({"attributes": {"plan": "free"}});
+    rig.call("PATCH", &format!("{path}/attributes"), &supervisor(), checked)
+        .await
+        .ok();
+    let shown = &rig.get(&path, &supervisor()).await.ok()["attribute_verification"];
+    assert_eq!(shown["plan"], json!({"verified": false, "source": "customer"}));
+    assert_eq!(shown["staff.plan"], json!({"verified": true, "source": "staff"}));
+    assert!(rig.get(&path, &hana).await.ok().get("attribute_verification").is_none());
+}

@@ -1,0 +1,161 @@
+//! Where addresses and attributes come from, and the customer IDs that the cluster generates.
+//!
+//! An address is verified if something other than its sender's word vouches for it. Only a verified address leads to an
+//! existing contact. An unverified one gets a contact of its own, under an ID that no token can claim.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::channels::provider_id;
+use crate::ids::CustomerId;
+use crate::limits::CUSTOMER_MAX_BYTES;
+use crate::payload::Principal;
+
+/// The source of an address or attribute, which determines whether it is verified.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum VerificationSource {
+    /// Verified: the customer's token, signed by the tenant.
+    Token,
+    /// Verified: the channel's provider, in an authenticated request.
+    #[default]
+    Provider,
+    /// Verified: the mailbox's mail server reported a DMARC pass, or an aligned DKIM or SPF pass.
+    EmailAuthentication,
+    /// Verified: a member of staff. For a conversation attribute, this includes API keys and bots.
+    Staff,
+    /// Verified: a request with an API key.
+    Api,
+    /// Unverified: the customer or their web page.
+    Customer,
+    /// Unverified: the `From` header of an email that was not authenticated.
+    FromHeader,
+    /// Unverified: the `Reply-To` header of an email.
+    ReplyTo,
+    /// Unverified: the caller ID of a phone call.
+    CallerId,
+}
+
+impl VerificationSource {
+    /// Returns whether values from this source are verified.
+    pub fn is_verified(self) -> bool {
+        match self {
+            Self::Token | Self::Provider | Self::EmailAuthentication | Self::Staff | Self::Api => true,
+            Self::Customer | Self::FromHeader | Self::ReplyTo | Self::CallerId => false,
+        }
+    }
+}
+
+impl From<&Principal> for VerificationSource {
+    fn from(by: &Principal) -> Self {
+        match by {
+            Principal::Customer(_) => Self::Customer,
+            Principal::Agent(_) => Self::Staff,
+            Principal::Admin(_) => Self::Api,
+        }
+    }
+}
+
+/// What is known about the sender of a message that no provider vouches for, such as an email.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SenderClaim {
+    /// The source of the sender's address.
+    pub source: VerificationSource,
+    /// The address that the sender wants replies at, if it is not their own. It is never verified.
+    pub reply_to: Option<String>,
+    /// The contact that has the sender's address as a verified address, whether or not this message is really theirs.
+    pub owner: Option<CustomerId>,
+}
+
+const VISITOR_PREFIX: &str = "visitor-";
+const VISITOR_DIGITS: usize = 20;
+const UNVERIFIED_PREFIX: &str = "unverified:";
+/// The channels whose name is a reserved prefix. All others share [`CHANNEL_PREFIX`], so that a new channel never
+/// collides with a tenant's own IDs, such as `user:42`.
+const SHORT_CHANNELS: [&str; 3] = ["email", "sms", "voice"];
+const CHANNEL_PREFIX: &str = "channel:";
+
+fn channel_prefix(channel: &str) -> String {
+    match SHORT_CHANNELS.contains(&channel) {
+        true => format!("{channel}:"),
+        false => format!("{CHANNEL_PREFIX}{channel}:"),
+    }
+}
+
+impl CustomerId {
+    /// Returns the ID of an anonymous widget visitor, made of the highest 80 bits of `random`.
+    pub fn visitor(random: u128) -> Self {
+        Self(format!("{VISITOR_PREFIX}{:020x}", random >> 48))
+    }
+
+    /// Returns the ID for a verified address that no contact has, such as `sms:+819012345678` or `channel:line:U1`.
+    pub fn of_address(channel: &str, address: &str) -> Self {
+        Self::bounded(&channel_prefix(channel), address)
+    }
+
+    /// Returns the ID for messages or calls that merely claim to come from `address`.
+    pub fn of_unverified_address(channel: &str, address: &str) -> Self {
+        Self::bounded(&format!("{UNVERIFIED_PREFIX}{channel}:"), address)
+    }
+
+    /// Replaces an overlong address with its hash, which keeps the ID stable.
+    fn bounded(prefix: &str, address: &str) -> Self {
+        Self(match prefix.len() + address.len() <= CUSTOMER_MAX_BYTES {
+            true => format!("{prefix}{address}"),
+            false => format!("{prefix}{:016x}", provider_id(prefix, address)),
+        })
+    }
+
+    /// Returns the address in an ID that [`Self::of_address`] generated for `channel`.
+    pub fn address_on(&self, channel: &str) -> Option<&str> {
+        self.0.strip_prefix(channel_prefix(channel).as_str())
+    }
+
+    /// Returns whether this is the ID of an anonymous widget visitor. Only the widget issues tokens for such IDs.
+    pub fn is_visitor(&self) -> bool {
+        let is_digit = |digit: u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
+        let digits = self.0.strip_prefix(VISITOR_PREFIX);
+        digits.is_some_and(|digits| digits.len() == VISITOR_DIGITS && digits.bytes().all(is_digit))
+    }
+
+    /// Returns whether this ID stands for an unverified address.
+    pub fn is_unverified(&self) -> bool {
+        self.0.starts_with(UNVERIFIED_PREFIX)
+    }
+
+    /// Returns whether this ID was generated from an address, verified or not. No token can have such an ID, so only
+    /// staff can read its conversations.
+    pub fn is_address(&self) -> bool {
+        let is_short = |(channel, _): (&str, &str)| SHORT_CHANNELS.contains(&channel);
+        self.is_unverified() || self.0.starts_with(CHANNEL_PREFIX) || self.0.split_once(':').is_some_and(is_short)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_ids_are_reserved_stable_and_bounded() {
+        assert_eq!(CustomerId::of_address("sms", "+81").0, "sms:+81");
+        assert_eq!(CustomerId::of_address("line", "U1").address_on("line"), Some("U1"));
+        for channel in ["email", "sms", "voice", "line", "user"] {
+            for generate in [CustomerId::of_address, CustomerId::of_unverified_address] {
+                for address in ["42".to_owned(), "x".repeat(200)] {
+                    let id = generate(channel, &address);
+                    assert!(id.is_address() && id.0.len() <= CUSTOMER_MAX_BYTES, "{id:?}");
+                    assert_eq!(id, generate(channel, &address));
+                }
+            }
+        }
+        assert!(CustomerId::visitor(0).is_visitor() && CustomerId::visitor(u128::MAX).is_visitor());
+    }
+
+    #[test]
+    fn ordinary_ids_are_not_reserved() {
+        for id in ["auth0|123", "user:42", "hana@example.org", "visitor-1", "emailer:1"] {
+            let id = CustomerId(id.to_owned());
+            assert!(!id.is_address() && !id.is_visitor(), "{id:?}");
+        }
+    }
+}

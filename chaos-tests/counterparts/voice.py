@@ -402,8 +402,8 @@ class Story:
         hum(edge.folder / "desk.wav", "desk", 100)
         # A caller ID leads only to the history of its unverified contact.
         said = {"channel": "web_chat", "customer": f"unverified:voice:{HANA}", "message": {"text": "Where is my teapot?"}}
-        chat = cluster.ask("POST", "/v1/conversations", said)["conversation"]["conversation"]
-        cluster.ask("POST", f"/v1/conversations/{chat}/close", {})
+        chat = cluster.ask("POST", "/v1/conversations", said, self.tokens["sue"])["conversation"]["conversation"]
+        cluster.ask("POST", f"/v1/conversations/{chat}/close", {}, self.tokens["sue"])
         nodes = [f"http://127.0.0.1:{node.api}" for node in cluster.nodes]
         given = {"nodes": nodes, "tenant": cluster.tenant, "agent": self.tokens["aiko"], "site": edge.site, "voice": str(edge.folder / "desk.wav")}
         shots = ["--shots", os.environ["VOICE_SHOTS"]] if "VOICE_SHOTS" in os.environ else []

@@ -318,6 +318,7 @@ impl Visitor {
         let kind = Attribute::Text(coming.kind.to_owned());
         let ack = client.command(ClientFrame::Start {
             number: 0,
+            customer: None,
             channel: web_chat(),
             attributes: BTreeMap::from([("kind".to_owned(), kind)]),
             message: (!coming.silent).then(|| Text::plain(text.clone())),

@@ -272,8 +272,8 @@ pub enum Command {
     PostNote {
         /// The conversation to add the note to.
         conversation: ConversationId,
-        /// The author, who must be a supervisor, a member of the conversation's queue or involved in the conversation.
-        agent: AgentId,
+        /// The author: an agent or an API key.
+        by: Principal,
         /// The text and media type of the note.
         body: Body,
     },

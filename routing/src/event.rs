@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
+use crate::command::{Author, Body, Due, Explanation, Principal, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead};
 use crate::ids::{
@@ -348,8 +348,8 @@ pub enum EntryKind {
     },
     /// An internal note. It is hidden from the customer.
     Note {
-        /// The agent who wrote the note.
-        agent: AgentId,
+        /// The agent or API key that wrote the note.
+        by: Principal,
         /// The text and media type of the note.
         body: Body,
     },

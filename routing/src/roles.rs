@@ -3,6 +3,10 @@
 //! The state machine keeps references to roles and teams valid, but does not know what they permit. The service layer
 //! authorizes each command before it is proposed.
 
+/// The prefix that distinguishes a tenant's API key from the operator's keys and the node's components in
+/// [`Principal::Admin`](crate::command::Principal::Admin).
+pub const API_KEY_PREFIX: &str = "api_key:";
+
 /// The resource kind that defines a custom role.
 pub const ROLE_KIND: &str = "role";
 /// The resource kind that defines a team.

@@ -441,11 +441,7 @@ fn decide(
             author,
             body,
         } => message::message(d, *conversation, author, body),
-        Command::PostNote {
-            conversation,
-            agent,
-            body,
-        } => message::note(d, *conversation, *agent, body),
+        Command::PostNote { conversation, by, body } => message::note(d, *conversation, by, body),
         Command::MarkRead {
             conversation,
             reader,

@@ -245,7 +245,7 @@ fn of_conversation() -> impl Strategy<Value = Command> {
             6 => (c(), author(), body())
                 .prop_map(|(conversation, author, body)| Command::PostMessage { conversation, author, body }),
             2 => (c(), agent(), body())
-                .prop_map(|(conversation, agent, body)| Command::PostNote { conversation, agent, body }),
+                .prop_map(|(conversation, agent, body)| Command::PostNote { conversation, by: Principal::Agent(agent), body }),
             2 => (c(), proptest::option::of(agent()), 0u64..9).prop_map(|(conversation, agent, seq)| {
                 let reader = agent.map_or(Reader::Customer, Reader::Agent);
                 Command::MarkRead { conversation, reader, seq }

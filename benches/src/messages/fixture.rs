@@ -262,6 +262,7 @@ impl MessageFixture {
 fn start() -> ClientFrame {
     ClientFrame::Start {
         number: 0,
+        customer: None,
         channel: web_chat(),
         attributes: BTreeMap::new(),
         message: None,

@@ -1,5 +1,5 @@
-//! The admin API, which manages the cluster and the configuration of tenants. It has its own listener and requires an
-//! API key.
+//! The admin API, which manages the cluster and the configuration of tenants. The operator calls it on the admin
+//! port. The routes that administer one workspace are also served on the public port.
 
 pub mod agents;
 pub mod audit;
@@ -95,7 +95,8 @@ pub struct DrainResponse {
 /// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
     post, path = "/v1/admin/node/drain", tag = "cluster", request_body = DrainBody,
-    responses((status = 202, body = DrainResponse))
+    responses((status = 202, body = DrainResponse)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn drain(
     State(state): State<AppState>,
@@ -123,7 +124,8 @@ pub struct ReloadRequest {
 /// configuration.
 #[utoipa::path(
     post, path = "/v1/admin/node/reload", tag = "cluster", request_body = ReloadRequest,
-    responses((status = 200, body = ReloadBody))
+    responses((status = 200, body = ReloadBody)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn reload(
     State(state): State<AppState>,

@@ -8,7 +8,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::query::{self, ConversationFilter};
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
-use engine::service::commands::Start;
+use engine::service::commands::{Start, on_behalf_of};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
@@ -21,7 +21,6 @@ use protocol::frames::{ScheduledFor, Text, web_chat};
 use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId};
-use routing::limits::CUSTOMER_MAX_BYTES;
 use routing::settings::Requirement;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -124,7 +123,8 @@ pub struct StartConversationResponse {
         (status = 201, body = StartConversationResponse, headers(("Location" = String))),
         (status = 200, description = "No conversation was created. The customer's open conversation continues.", body = StartConversationResponse,
             headers(("Location" = String)))
-    )
+    ),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn start(
     State(state): State<AppState>,
@@ -247,26 +247,6 @@ async fn check_staff_start(
     Ok(())
 }
 
-fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId, Problem> {
-    match (identity.customer(), given) {
-        (Some(own), None) => Ok(own.clone()),
-        (Some(own), Some(given)) if own.0 == given => Ok(own.clone()),
-        (Some(_), Some(_)) => {
-            Err(Problem::forbidden("customers can start only their own conversations").at("/customer"))
-        }
-        (None, None) => Err(Problem::invalid(
-            "missing_field",
-            "/customer",
-            "`customer` is required when staff start a conversation",
-        )),
-        (None, Some(given)) if given.is_empty() || given.len() > CUSTOMER_MAX_BYTES => {
-            let detail = format!("a customer ID must be 1 to {CUSTOMER_MAX_BYTES} bytes long");
-            Err(Problem::invalid("invalid", "/customer", detail))
-        }
-        (None, Some(given)) => Ok(CustomerId(given)),
-    }
-}
-
 fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {
     match given {
         true => Err(Problem::forbidden(format!("only staff can set the field `{pointer}`")).at(pointer)),
@@ -294,7 +274,8 @@ pub struct AvailabilityParams {
 /// `no_queue` if the routing rules select no queue.
 #[utoipa::path(
     get, path = "/v1/availability", tag = "conversations", params(AvailabilityParams),
-    responses((status = 200, body = Availability))
+    responses((status = 200, body = Availability)),
+    extensions(("x-permission" = json!("authenticated")))
 )]
 pub async fn availability(
     State(state): State<AppState>,
@@ -400,7 +381,8 @@ pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Id
 /// `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
-    responses((status = 200, body = ConversationPage))
+    responses((status = 200, body = ConversationPage)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -437,7 +419,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = Conversation))
+    responses((status = 200, body = Conversation)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -483,7 +466,8 @@ pub struct ExplanationParams {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/explanation", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation."), ExplanationParams),
-    responses((status = 200, body = ExplanationResponse))
+    responses((status = 200, body = ExplanationResponse)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
 )]
 pub async fn why(
     State(state): State<AppState>,

@@ -332,7 +332,8 @@ impl ContactValidator {
 /// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/contacts", tag = "contacts", params(ContactListParams),
-    responses((status = 200, body = ContactPage))
+    responses((status = 200, body = ContactPage)),
+    extensions(("x-permission" = json!("contacts:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -349,7 +350,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = Contact))
+    responses((status = 200, body = Contact)),
+    extensions(("x-permission" = json!("contacts:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -370,7 +372,8 @@ pub async fn get(
 #[utoipa::path(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("contacts:write")))
 )]
 pub async fn patch(
     State(state): State<AppState>,
@@ -421,7 +424,8 @@ pub(super) async fn commit_updates(
 #[utoipa::path(
     get, path = "/v1/contacts/{customer}/conversations", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact."), ContactHistoryParams),
-    responses((status = 200, body = ConversationPage))
+    responses((status = 200, body = ConversationPage)),
+    extensions(("x-permission" = json!("contacts:read")))
 )]
 pub async fn history(
     State(state): State<AppState>,
@@ -493,7 +497,8 @@ async fn set_merged(
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The customer ID that remains the primary ID after the merge.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("contacts:merge")))
 )]
 pub async fn merge(
     State(state): State<AppState>,
@@ -514,7 +519,8 @@ pub async fn merge(
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The primary customer ID of the merged contact.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("contacts:merge")))
 )]
 pub async fn unmerge(
     State(state): State<AppState>,
@@ -536,7 +542,8 @@ pub async fn unmerge(
 /// widget token for the same tenant or is already linked to another customer.
 #[utoipa::path(
     post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn identify(
     State(state): State<AppState>,

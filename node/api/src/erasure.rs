@@ -47,7 +47,8 @@ pub struct ErasureResponse {
 #[utoipa::path(
     delete, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ErasureResponse))
+    responses((status = 200, body = ErasureResponse)),
+    extensions(("x-permission" = json!("data:erase")))
 )]
 pub async fn erase_customer(
     State(state): State<AppState>,
@@ -88,7 +89,8 @@ pub(super) async fn erase_customer_data(
 #[utoipa::path(
     delete, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ErasureResponse))
+    responses((status = 200, body = ErasureResponse)),
+    extensions(("x-permission" = json!("data:erase")))
 )]
 pub async fn erase_conversation(
     State(state): State<AppState>,

@@ -22,7 +22,9 @@ pub struct ApiFeature {
     pub node: NodeControl,
 }
 
-fn on_both_listeners() -> OpenApiRouter<AppState> {
+/// Returns the routes that both ports serve without a credential. The router adds them to the admin port, because it
+/// mounts `admin_routes` on the public port too, where they would be duplicates.
+pub(crate) fn on_both_listeners() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(health::livez))
         .routes(routes!(health::readyz))
@@ -57,6 +59,6 @@ impl Feature for ApiFeature {
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin::routes().merge(on_both_listeners().routes(routes!(health::metrics)))
+        admin::routes().routes(routes!(health::metrics))
     }
 }

@@ -137,7 +137,8 @@ pub struct ExtendBody {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/close", tag = "handling", request_body = CloseBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
 )]
 pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Close {
@@ -161,7 +162,8 @@ pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<R
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/reopen", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
 )]
 pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Reopen {
@@ -182,7 +184,8 @@ pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/pause", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pause {
@@ -204,7 +207,8 @@ pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Rec
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/resume", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
 )]
 pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Resume {
@@ -226,7 +230,8 @@ pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transfer", tag = "handling", request_body = TransferBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Transfer {
@@ -249,7 +254,8 @@ pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> R
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = OverrideBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<OverrideBody>) -> Reply<ReceiptBody> {
     on.authorize(Action::Override).await?;
@@ -270,7 +276,8 @@ pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<Ov
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/pull", tag = "handling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pull {
@@ -289,7 +296,8 @@ pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/assign", tag = "handling", request_body = AssignBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<AssignBody>) -> Reply<ReceiptBody> {
     on.authorize(Action::AssignByHand).await?;
@@ -311,7 +319,8 @@ pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<Assig
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/offer/accept", tag = "offers", request_body = EpochBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Accept {
@@ -330,7 +339,8 @@ pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochB
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/offer/decline", tag = "offers", request_body = DeclineBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn decline(
     ActionRequest(on, DeclineBody { epoch, reason }): ActionRequest<DeclineBody>,
@@ -352,7 +362,8 @@ pub async fn decline(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/wrap-up/finish", tag = "handling", request_body = FinishBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn finish_wrap_up(
     ActionRequest(on, FinishBody { epoch, disposition }): ActionRequest<FinishBody>,
@@ -375,7 +386,8 @@ pub async fn finish_wrap_up(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/wrap-up/extend", tag = "handling", request_body = ExtendBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn extend_wrap_up(
     ActionRequest(on, ExtendBody { epoch, by_ms }): ActionRequest<ExtendBody>,

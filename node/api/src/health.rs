@@ -62,7 +62,10 @@ fn ok() -> axum::Json<Health> {
 }
 
 /// Checks that the process is running (liveness probe).
-#[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = Health)))]
+#[utoipa::path(
+    get, path = "/livez", tag = "health", responses((status = 200, body = Health)),
+    extensions(("x-permission" = json!("public")))
+)]
 pub async fn livez() -> axum::Json<Health> {
     ok()
 }
@@ -74,7 +77,10 @@ pub async fn livez() -> axum::Json<Health> {
 ///
 /// # Errors
 /// Returns `not_ready` with status 503 if the node is not ready. The error's `detail` lists the reasons.
-#[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = Health)))]
+#[utoipa::path(
+    get, path = "/readyz", tag = "health", responses((status = 200, body = Health)),
+    extensions(("x-permission" = json!("public")))
+)]
 pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
     let Readiness { reasons } = (state.extension::<NodeControl>().readiness)().await;
     if reasons.is_empty() {
@@ -87,7 +93,8 @@ pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>,
 /// Returns this node's metrics in the Prometheus text format.
 #[utoipa::path(
     get, path = "/metrics", tag = "health",
-    responses((status = 200, body = String, content_type = "text/plain"))
+    responses((status = 200, body = String, content_type = "text/plain")),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn metrics(State(state): State<AppState>) -> Response {
     let Readiness { reasons } = (state.extension::<NodeControl>().readiness)().await;

@@ -28,9 +28,10 @@
 //!
 //! let feature: Arc<dyn Feature> = Arc::new(Search);
 //! let spec = OpenApiSpec::new(vec![feature]);
-//! assert_eq!(spec.methods_of("/v1/search"), "GET");
+//! assert_eq!(spec.document()["paths"]["/v1/contacts"]["get"]["x-permission"], "contacts:read");
 //! ```
 
+mod access;
 pub mod admin;
 mod contact_changes;
 pub mod conversations;

@@ -35,7 +35,10 @@ pub fn routes() -> OpenApiRouter<AppState> {
 ///
 /// # Errors
 /// Returns `unknown_agent` if the calling agent has just been deleted.
-#[utoipa::path(get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)))]
+#[utoipa::path(
+    get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)),
+    extensions(("x-permission" = json!("authenticated")))
+)]
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
         IdentityKind::Customer(_) => RoleName::Customer,
@@ -115,7 +118,8 @@ pub struct SignOutBody {}
 /// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/sign-in", tag = "me", request_body = SignInBody,
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn sign_in(
     State(state): State<AppState>,
@@ -137,7 +141,8 @@ pub async fn sign_in(
 /// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/sign-out", tag = "me", request_body = SignOutBody,
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn sign_out(
     State(state): State<AppState>,
@@ -155,7 +160,8 @@ pub async fn sign_out(
 /// Returns `forbidden` if the caller is a customer. Returns `wrong_presence` if the agent is not signed in.
 #[utoipa::path(
     put, path = "/v1/me/presence", tag = "me", request_body = SetPresenceRequest,
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn set_presence(
     State(state): State<AppState>,

@@ -67,7 +67,10 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer.
-#[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)))]
+#[utoipa::path(
+    get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)),
+    extensions(("x-permission" = json!("staff")))
+)]
 pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
     let all = state.query(identity.tenant, query::Mentions(agent)).await?;
@@ -115,7 +118,8 @@ async fn mention_response(state: &AppState, identity: &Identity, mention: Mentio
 /// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("staff")))
 )]
 pub async fn mark_seen(
     State(state): State<AppState>,

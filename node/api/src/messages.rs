@@ -54,7 +54,8 @@ pub struct EntryListParams {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/entries", tag = "messages",
     params(("conversation" = String, Path, description = "The ID of the conversation."), EntryListParams),
-    responses((status = 200, body = EntryPage))
+    responses((status = 200, body = EntryPage)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
 )]
 pub async fn entries(
     State(state): State<AppState>,
@@ -92,7 +93,8 @@ pub struct MessageBody {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/messages", tag = "messages", request_body = MessageBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn post_message(
     ActionRequest(on, MessageBody { body, epoch }): ActionRequest<MessageBody>,
@@ -128,7 +130,8 @@ pub struct NoteBody {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/notes", tag = "messages", request_body = NoteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
 )]
 pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionRequest<NoteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Note {
@@ -158,7 +161,8 @@ pub struct MarkReadRequest {
 #[utoipa::path(
     put, path = "/v1/conversations/{conversation}/read", tag = "messages", request_body = MarkReadRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle")))
 )]
 pub async fn mark_read(
     ActionRequest(on, MarkReadRequest { seq }): ActionRequest<MarkReadRequest>,
@@ -187,7 +191,8 @@ pub struct AttributeChanges {
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/attributes", tag = "messages", request_body = AttributeChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn set_attributes(
     ActionRequest(on, AttributeChanges { attributes }): ActionRequest<AttributeChanges>,

@@ -9,6 +9,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::Feature;
+use protocol::access::{Permission, Requirement};
 use runtime::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use serde_json::{Value, json};
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn, PathItem};
@@ -20,12 +21,18 @@ use utoipa::openapi::{
     ResponseBuilder, Type,
 };
 
+use crate::access::{Port, administers_workspace, operations, requirement_of};
 use crate::admin;
+
+/// The routes outside `/v1/admin/` that the admin port shares with the public port.
+const ON_BOTH_PORTS: [&str; 3] = ["/livez", "/readyz", "/openapi.json"];
 
 const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this API to manage conversations, agents, contacts, \
     reports and the cluster.\n\n\
     **Conventions.** Field names use `snake_case`. Fields that end in `_ms` are durations in milliseconds or timestamps in Unix \
     milliseconds. IDs are prefixed strings, such as `conv_…`, `agt_…`, `que_…` and `ten_…`. Unknown request fields are rejected.\n\n\
+    **Permissions.** Each operation states what it requires in `x-permission`: any one of the listed permissions, `customer`, \
+    `staff` (a signed-in member), `authenticated` (any credential), `operator` (the admin key, on the admin port) or `public`.\n\n\
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
     codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
     requests) or 503 (temporarily unavailable). A failed request changes nothing, unless the code is `outcome_unknown`. Cluster \
@@ -78,6 +85,8 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
 /// The OpenAPI document of a set of features. It is built on first use, to keep startup fast.
 pub struct OpenApiSpec {
     features: Vec<Arc<dyn Feature>>,
+    /// The port whose routes are listed, or `None` for both.
+    port: Option<Port>,
     document: OnceLock<(Value, Bytes)>,
 }
 
@@ -87,13 +96,22 @@ impl OpenApiSpec {
     pub fn new(features: Vec<Arc<dyn Feature>>) -> Self {
         Self {
             features,
+            port: None,
             document: OnceLock::new(),
+        }
+    }
+
+    /// Creates a specification of the routes that `port` serves.
+    pub(crate) fn for_port(features: Vec<Arc<dyn Feature>>, port: Port) -> Self {
+        Self {
+            port: Some(port),
+            ..Self::new(features)
         }
     }
 
     fn built(&self) -> &(Value, Bytes) {
         self.document.get_or_init(|| {
-            let document = exact::refine(admin::resources::per_kind(json!(build(&self.features))));
+            let document = exact::refine(admin::resources::per_kind(json!(build(&self.features, self.port))));
             let json = document.to_string().into();
             (document, json)
         })
@@ -103,21 +121,13 @@ impl OpenApiSpec {
     pub fn document(&self) -> &Value {
         &self.built().0
     }
-
-    /// Returns the methods of the route that matches `path`, formatted for the `Allow` header.
-    pub fn methods_of(&self, path: &str) -> String {
-        let mut paths = self.document()["paths"].as_object().into_iter().flatten();
-        let methods = paths.find(|(pattern, _)| matches(pattern, path)).map(|(_, item)| item);
-        let methods = methods.and_then(Value::as_object).into_iter().flatten();
-        let methods: Vec<String> = methods.map(|(method, _)| method.to_uppercase()).collect();
-        methods.join(", ")
-    }
 }
 
-/// Retrieves the OpenAPI document of this API.
+/// Retrieves the OpenAPI document of the routes that this port serves.
 #[utoipa::path(
     get, path = "/openapi.json", tag = "health",
-    responses((status = 200, description = "An OpenAPI 3.1 document.", body = Value))
+    responses((status = 200, description = "An OpenAPI 3.1 document.", body = Value)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) -> Response {
     (
@@ -127,7 +137,7 @@ pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) 
         .into_response()
 }
 
-fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
+fn build(features: &[Arc<dyn Feature>], port: Option<Port>) -> OpenApi {
     let problem = ResponseBuilder::new()
         .description("The request failed. The `code` field identifies the error.")
         .content(
@@ -155,7 +165,18 @@ fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
             SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build()),
         )
         .security_scheme(
-            "api_key_header",
+            "session",
+            SecurityScheme::ApiKey(ApiKey::Cookie(ApiKeyValue::with_description(
+                "kaiwa_session",
+                "Requests with an unsafe method also need the `X-CSRF-Token` header.",
+            ))),
+        )
+        .security_scheme(
+            "admin_key",
+            SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build()),
+        )
+        .security_scheme(
+            "admin_key_header",
             SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::new("X-Api-Key"))),
         )
         .build();
@@ -167,29 +188,56 @@ fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
         document.merge(feature.admin_routes().into_openapi());
     }
     for (path, item) in &mut document.paths.paths {
-        for (method, operation) in operations(item) {
-            complete(path, method, operation);
+        for (method, slot) in operations(item) {
+            let Some(operation) = slot.as_mut() else { continue };
+            let is_admin = path.starts_with("/v1/admin/") || path == "/metrics";
+            let on_public = port != Some(Port::Admin) && (!is_admin || administers_workspace(path, operation));
+            let on_admin = port != Some(Port::Public) && (is_admin || ON_BOTH_PORTS.contains(&path.as_str()));
+            if on_public || on_admin {
+                secure(operation, on_public, on_admin);
+                complete(path, method, operation);
+            } else {
+                *slot = None;
+            }
         }
     }
+    let is_served = |item: &mut PathItem| operations(item).iter().any(|(_, slot)| slot.is_some());
+    document.paths.paths.retain(|_, item| is_served(item));
     document
 }
 
-/// Returns the operations of a path, each with its HTTP method.
-fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut Operation)> {
-    [
-        ("GET", item.get.as_mut()),
-        ("PUT", item.put.as_mut()),
-        ("POST", item.post.as_mut()),
-        ("DELETE", item.delete.as_mut()),
-        ("PATCH", item.patch.as_mut()),
-        ("HEAD", item.head.as_mut()),
-    ]
-    .into_iter()
-    .filter_map(|(method, operation)| Some((method, operation?)))
+/// Adds the credentials that an operation accepts on the given ports, and the responses that refuse them.
+fn secure(operation: &mut Operation, on_public: bool, on_admin: bool) {
+    let mut schemes = match requirement_of(operation) {
+        Some(Requirement::Public) => return,
+        _ if !on_public => Vec::new(),
+        Some(Requirement::Staff) => vec!["token", "session"],
+        Some(Requirement::AnyOf { permissions, .. }) if permissions.is_empty() => vec!["token"],
+        Some(Requirement::AnyOf { permissions, .. })
+            if permissions.without(Permission::ConversationsHandle).is_empty() =>
+        {
+            vec!["token", "session"]
+        }
+        _ => vec!["token", "session", "api_key"],
+    };
+    if on_admin {
+        schemes.extend(["admin_key", "admin_key_header"]);
+    }
+    let none: [&str; 0] = [];
+    operation.security = Some(
+        schemes
+            .into_iter()
+            .map(|scheme| SecurityRequirement::new(scheme, none))
+            .collect(),
+    );
+    for status in ["401", "403"] {
+        let response = operation.responses.responses.entry(status.to_owned());
+        response.or_insert_with(|| RefOr::Ref(Ref::from_response_name("Problem")));
+    }
 }
 
-/// Fills in the fields that every OpenAPI operation needs: the operation ID, the error response, the security
-/// requirements and the `Idempotency-Key` header.
+/// Fills in the fields that every OpenAPI operation needs: the operation ID, the error response and the
+/// `Idempotency-Key` header.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
     operation.operation_id = Some(operation_id(path, method));
     operation
@@ -210,19 +258,11 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
         }
     }
     let admin = path.starts_with("/v1/admin/");
-    let none: [&str; 0] = [];
-    // Keep the security requirements of a route that declares its own, such as a public route.
-    if operation.security.is_none() {
-        operation.security = if admin {
-            Some(vec![
-                SecurityRequirement::new("api_key", none),
-                SecurityRequirement::new("api_key_header", none),
-            ])
-        } else if path.starts_with("/v1/") {
-            Some(vec![SecurityRequirement::new("token", none)])
-        } else {
-            None
-        };
+    if path.starts_with("/v1/") {
+        // An empty requirement states that a public route needs no credential.
+        operation
+            .security
+            .get_or_insert_with(|| vec![SecurityRequirement::default()]);
     }
     let route = format!("{method} {path}");
     let has_key = !WITHOUT_IDEMPOTENCY_KEY
@@ -259,15 +299,4 @@ fn operation_id(path: &str, method: &str) -> String {
         id.push_str(word);
     }
     id
-}
-
-fn matches(pattern: &str, path: &str) -> bool {
-    let (mut pattern, mut path) = (pattern.split('/'), path.split('/'));
-    loop {
-        match (pattern.next(), path.next()) {
-            (None, None) => return true,
-            (Some(wanted), Some(given)) if wanted == given || wanted.starts_with('{') => {}
-            _ => return false,
-        }
-    }
 }

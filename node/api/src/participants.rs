@@ -135,7 +135,8 @@ pub struct WhisperBody {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitations", tag = "participants", request_body = InviteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Invite {
@@ -156,7 +157,8 @@ pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitation/accept", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
@@ -174,7 +176,8 @@ pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReque
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitation/decline", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
@@ -197,7 +200,8 @@ pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequ
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/join", tag = "participants", request_body = JoinBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Join {
@@ -215,7 +219,8 @@ pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>)
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/leave", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Leave {
@@ -234,7 +239,8 @@ pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReques
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/participants/remove", tag = "participants", request_body = RemoveBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionRequest<RemoveBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Remove {
@@ -257,7 +263,8 @@ pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionReques
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transfer/complete", tag = "participants", request_body = CompleteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn complete(
     ActionRequest(on, CompleteBody { epoch, to }): ActionRequest<CompleteBody>,
@@ -279,7 +286,8 @@ pub async fn complete(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/whispers", tag = "participants", request_body = WhisperBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn whisper(ActionRequest(on, WhisperBody { body }): ActionRequest<WhisperBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Whisper {

@@ -253,7 +253,8 @@ pub(crate) async fn live_report(state: &AppState, identity: &Identity) -> Reply<
 #[utoipa::path(
     get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
-        content((Report = "application/json"), (String = "text/csv"))))
+        content((Report = "application/json"), (String = "text/csv")))),
+    extensions(("x-permission" = json!("conversations:handle | reports:read")))
 )]
 pub async fn report(
     State(state): State<AppState>,
@@ -272,7 +273,10 @@ pub async fn report(
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
-#[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
+#[utoipa::path(
+    get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)),
+    extensions(("x-permission" = json!("reports:read")))
+)]
 pub async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveBody> {
     live_report(&state, &identity).await
 }
@@ -285,7 +289,8 @@ pub async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Re
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(
     get, path = "/v1/reports/wallboard", tag = "reports",
-    responses((status = 200, body = Wallboard))
+    responses((status = 200, body = Wallboard)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn own_wallboard(State(state): State<AppState>, Caller(identity): Caller) -> Result<Response, Problem> {
     wallboard::wallboard_response(&state, &identity).await
@@ -301,7 +306,8 @@ pub async fn own_wallboard(State(state): State<AppState>, Caller(identity): Call
 /// than 25 hours, and `too_large` if it contains too many records.
 #[utoipa::path(
     get, path = "/v1/reports/intraday", tag = "reports", params(IntradayParams),
-    responses((status = 200, body = IntradayReport))
+    responses((status = 200, body = IntradayReport)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn own_intraday(
     State(state): State<AppState>,
@@ -320,7 +326,8 @@ pub async fn own_intraday(
 /// than 400 days, and `too_large` if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
-    responses((status = 200, body = FeedbackReport))
+    responses((status = 200, body = FeedbackReport)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn own_feedback(
     State(state): State<AppState>,
@@ -341,7 +348,8 @@ pub async fn own_feedback(
 /// `replay_failed` if a simulation fails.
 #[utoipa::path(
     post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayRequest,
-    responses((status = 200, body = ReplayResponse))
+    responses((status = 200, body = ReplayResponse)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn own_replay(
     State(state): State<AppState>,
@@ -358,7 +366,10 @@ pub async fn own_replay(
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
-#[utoipa::path(get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)))]
+#[utoipa::path(
+    get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)),
+    extensions(("x-permission" = json!("settings:read")))
+)]
 pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyView> {
     current_policy(&state, identity.tenant).await
 }
@@ -367,7 +378,10 @@ pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller)
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.
-#[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)))]
+#[utoipa::path(
+    get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)),
+    extensions(("x-permission" = json!("settings:read")))
+)]
 pub async fn own_versions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyVersionList> {
     last_versions(&state, identity.tenant).await
 }

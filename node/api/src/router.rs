@@ -4,66 +4,60 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::extract::{DefaultBodyLimit, MatchedPath, Request};
-use axum::http::{Method, StatusCode, Uri, header};
-use axum::middleware::{Next, from_fn};
-use axum::response::{IntoResponse, Response};
+use axum::http::Uri;
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::Response;
 use axum::{Extension, Router};
 use engine::{AppState, Feature};
 use runtime::limits::REQUEST_MAX_BYTES;
 use runtime::metrics;
-use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::access::{AccessRules, Port, administers_workspace, enforce, unknown_route};
+use crate::feature::on_both_listeners;
 use crate::openapi::OpenApiSpec;
 
 /// The REST routers of a node.
 pub struct Routers {
-    /// The router for the public API. Callers authenticate with a token, which also identifies their tenant.
+    /// The router for the public API and workspace administration. A caller's session, token or API key also identifies
+    /// their tenant.
     pub public: Router,
-    /// The router for the admin API. Callers authenticate with an API key.
+    /// The router for the admin API. Callers authenticate with the operator's admin key.
     pub admin: Router,
 }
 
 impl Routers {
     /// Builds the public and admin routers from the routes of `features`.
     pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
-        let description = Arc::new(OpenApiSpec::new(features.to_vec()));
-        let router = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>, is_public: bool| {
+        let merged = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
             let routes = features.iter().map(|feature| routes_of(&**feature));
-            let routes = routes.fold(OpenApiRouter::new(), OpenApiRouter::merge);
-            Router::from(routes)
-                .fallback(move |uri: Uri| no_such_route(uri, is_public))
-                .method_not_allowed_fallback(no_such_method)
-                .layer(Extension(Arc::clone(&description)))
+            routes
+                .fold(OpenApiRouter::new(), OpenApiRouter::merge)
+                .split_for_parts()
+        };
+        let (public, public_api) = merged(|feature| feature.public_routes());
+        let (admin, admin_api) = merged(|feature| feature.admin_routes());
+        let (shared, shared_api) = on_both_listeners().split_for_parts();
+        let public_rules = AccessRules::new(Port::Public)
+            .with(public_api, |_, _| true)
+            .with(admin_api.clone(), administers_workspace);
+        let admin_rules = AccessRules::new(Port::Admin)
+            .with(admin_api, |_, _| true)
+            .with(shared_api, |_, _| true);
+        let router = |port: Port, routes: Router<AppState>, rules: AccessRules| -> Router {
+            routes
+                .fallback(move |uri: Uri| async move { unknown_route(uri.path(), port) })
+                .layer(from_fn_with_state((Arc::new(rules), state.clone()), enforce))
+                .layer(Extension(Arc::new(OpenApiSpec::for_port(features.to_vec(), port))))
                 .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
                 .layer(from_fn(record_metrics))
                 .with_state(state.clone())
         };
         Self {
-            public: router(|feature| feature.public_routes(), true),
-            admin: router(|feature| feature.admin_routes(), false),
+            public: router(Port::Public, public.merge(admin.clone()), public_rules),
+            admin: router(Port::Admin, admin.merge(shared), admin_rules),
         }
     }
-}
-
-async fn no_such_route(uri: Uri, is_public: bool) -> Problem {
-    let path: String = uri.path().chars().take(200).collect();
-    let hint = if is_public && path.starts_with("/v1/admin/") {
-        "admin paths are served by the admin listener (`node.admin_listen`)"
-    } else {
-        "see /openapi.json"
-    };
-    Problem::not_found("unknown_route", format!("no route matches {path}; {hint}"))
-}
-
-async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, method: Method, uri: Uri) -> Response {
-    let allowed = description.methods_of(uri.path());
-    let detail = format!("this route does not support {method}; allowed methods: {allowed}");
-    let mut response = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", detail).into_response();
-    if let Ok(allowed) = allowed.parse() {
-        response.headers_mut().insert(header::ALLOW, allowed);
-    }
-    response
 }
 
 /// Middleware that records each request's status and duration in the HTTP metrics. Requests are labeled by route

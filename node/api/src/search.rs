@@ -92,7 +92,8 @@ impl From<Excerpt> for EntryMatch {
 /// words and `mine` is not set, or if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/search", tag = "conversations", params(SearchParams),
-    responses((status = 200, body = SearchPage))
+    responses((status = 200, body = SearchPage)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
 )]
 pub async fn search(
     State(state): State<AppState>,

@@ -64,7 +64,8 @@ pub struct RatingBody {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = SnoozeRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
 )]
 pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Snooze {
@@ -86,7 +87,8 @@ pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Re
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
 )]
 pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Unsnooze {
@@ -106,7 +108,8 @@ pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReq
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/callback", tag = "scheduling", request_body = CallbackBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer | conversations:manage")))
 )]
 pub async fn request_callback(
     ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>,
@@ -129,7 +132,8 @@ pub async fn request_callback(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::RequestHuman {
@@ -147,7 +151,8 @@ pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<Emp
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn rate(ActionRequest(on, RatingBody { rating, comment }): ActionRequest<RatingBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Rate {

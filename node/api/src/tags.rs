@@ -83,7 +83,8 @@ pub(super) async fn validate_tags(
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/tags", tag = "messages", request_body = TagChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
 )]
 pub async fn change(
     State(state): State<AppState>,

@@ -93,7 +93,8 @@ pub struct FlowTestResponse {
 /// Returns 422 `invalid_value` if the flow is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse))
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn test_flow(
     State(state): State<AppState>,
@@ -170,7 +171,8 @@ pub async fn test_flow(
 /// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleSearchRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse))
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse)),
+    extensions(("x-permission" = json!("content:write | settings:read")))
 )]
 pub async fn find(
     State(state): State<AppState>,
@@ -198,7 +200,8 @@ pub struct ArticleVotesParams {
 /// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "automation",
-    params(("tenant" = String, Path, description = "`ten_…`"), ArticleVotesParams), responses((status = 200, body = ArticleVotes))
+    params(("tenant" = String, Path, description = "`ten_…`"), ArticleVotesParams), responses((status = 200, body = ArticleVotes)),
+    extensions(("x-permission" = json!("reports:read | content:write")))
 )]
 pub async fn votes(
     State(state): State<AppState>,
@@ -240,7 +243,8 @@ pub struct UnansweredQuestions {
 /// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "automation",
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions))
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions)),
+    extensions(("x-permission" = json!("reports:read | content:write")))
 )]
 pub async fn unanswered(
     State(state): State<AppState>,
@@ -290,7 +294,8 @@ pub async fn unanswered(
 /// reached, or 502 `llm_unavailable` if the request to the model fails.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))
+    params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation)),
+    extensions(("x-permission" = json!("content:write | settings:write")))
 )]
 pub async fn translate(
     State(state): State<AppState>,

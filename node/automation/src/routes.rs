@@ -67,7 +67,10 @@ impl ArticleSearchRequest {
 /// # Errors
 ///
 /// Returns 503 `no_leader` if the cluster is temporarily unavailable.
-#[utoipa::path(post, path = "/v1/articles/search", tag = "automation", request_body = ArticleSearchRequest, responses((status = 200, body = ArticleSearchResponse)))]
+#[utoipa::path(
+    post, path = "/v1/articles/search", tag = "automation", request_body = ArticleSearchRequest, responses((status = 200, body = ArticleSearchResponse)),
+    extensions(("x-permission" = json!("authenticated")))
+)]
 pub async fn find(
     State(state): State<AppState>,
     Caller(identity): Caller,
@@ -96,7 +99,10 @@ pub struct ArticleVote {
 /// # Errors
 ///
 /// Returns 404 `unknown_article` if the article does not exist, or if a customer votes on an internal article.
-#[utoipa::path(post, path = "/v1/articles/votes", tag = "automation", request_body = ArticleVote, responses((status = 200, body = Empty)))]
+#[utoipa::path(
+    post, path = "/v1/articles/votes", tag = "automation", request_body = ArticleVote, responses((status = 200, body = Empty)),
+    extensions(("x-permission" = json!("authenticated")))
+)]
 pub async fn vote(
     State(state): State<AppState>,
     Caller(identity): Caller,
@@ -147,7 +153,8 @@ pub struct Suggestion {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/suggestion", tag = "automation",
     params(("conversation" = String, Path, description = "`conv_…`"), SuggestionParams),
-    responses((status = 200, body = Suggestion))
+    responses((status = 200, body = Suggestion)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
 )]
 pub async fn suggest(
     State(state): State<AppState>,
@@ -259,7 +266,10 @@ impl TranslationRequest {
 /// Returns 403 `forbidden` if the caller is not staff, 422 `no_translation` if translation is not enabled, 422
 /// `budget_exhausted` if the daily request limit is reached, or 502 `llm_unavailable` if the request to the model
 /// fails.
-#[utoipa::path(post, path = "/v1/translations", tag = "automation", request_body = TranslationRequest, responses((status = 200, body = Translation)))]
+#[utoipa::path(
+    post, path = "/v1/translations", tag = "automation", request_body = TranslationRequest, responses((status = 200, body = Translation)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+)]
 pub async fn translate(
     State(state): State<AppState>,
     Staff(identity): Staff,

@@ -48,7 +48,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
     request_body(content = Vec<u8>, content_type = "application/json"),
-    responses((status = 200, description = "The webhook was processed", body = String))
+    responses((status = 200, description = "The webhook was processed", body = String)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn call(
     State(state): State<AppState>,
@@ -71,7 +72,8 @@ pub async fn call(
 #[utoipa::path(
     get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
-    responses((status = 200, description = "The webhook was processed", body = String))
+    responses((status = 200, description = "The webhook was processed", body = String)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn test_channel(
     State(state): State<AppState>,

@@ -166,7 +166,8 @@ fn allowed_origin(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>
 #[utoipa::path(
     get, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
-    responses((status = 200, body = WidgetResponse))
+    responses((status = 200, body = WidgetResponse)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -188,7 +189,8 @@ pub async fn get(
 #[utoipa::path(
     post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = VisitorTokenRequest,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
-    responses((status = 200, body = VisitorToken))
+    responses((status = 200, body = VisitorToken)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn issue_visitor_token(
     State(state): State<AppState>,
@@ -294,7 +296,8 @@ pub struct PushSubscriptionBody {
 #[utoipa::path(
     put, path = "/v1/conversations/{conversation}/push-subscription", tag = "messages", request_body = PushSubscriptionBody,
     params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn set_push_subscription(
     State(state): State<AppState>,

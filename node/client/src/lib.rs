@@ -289,6 +289,7 @@ impl Client {
         let message = message.map(Text::plain);
         self.command(ClientFrame::Start {
             number: 0,
+            customer: None,
             channel: web_chat(),
             attributes,
             message,
@@ -309,6 +310,7 @@ impl Client {
     ) -> PendingAck {
         self.command(ClientFrame::Start {
             number: 0,
+            customer: None,
             channel: web_chat(),
             attributes: BTreeMap::new(),
             message: message.map(Text::plain),

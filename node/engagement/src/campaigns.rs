@@ -89,7 +89,8 @@ fn unknown(name: &str) -> Problem {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = CampaignRecipient,
     params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of the campaign")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("campaigns:send")))
 )]
 pub async fn send(
     State(state): State<AppState>,

@@ -64,7 +64,8 @@ pub struct ConversionResponse {
 /// `too_large` if the conversation already has 20 orders.
 #[utoipa::path(
     post, path = "/v1/me/orders", tag = "feedback", request_body = ConversionRequest,
-    responses((status = 200, body = ConversionResponse))
+    responses((status = 200, body = ConversionResponse)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn own_order(
     State(state): State<AppState>,
@@ -85,7 +86,8 @@ pub async fn own_order(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/contacts/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "The customer's ID")),
-    responses((status = 200, body = ConversionResponse))
+    responses((status = 200, body = ConversionResponse)),
+    extensions(("x-permission" = json!("conversations:write")))
 )]
 pub async fn order(
     State(state): State<AppState>,

@@ -14,7 +14,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, Resource};
-use protocol::access::{Action, Identity};
+use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, SUBJECT};
@@ -81,7 +81,8 @@ pub struct ConversationExport {
     get, path = "/v1/conversations/{conversation}/export", tag = "messages",
     params(("conversation" = String, Path, description = "`conv_…`"), ExportParams),
     responses((status = 200, description = "The conversation in the requested format",
-        content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
+        content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json")))),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
 )]
 pub async fn export(
     State(state): State<AppState>,
@@ -131,7 +132,8 @@ const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = EmailTranscriptRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
 )]
 pub async fn mail(
     State(state): State<AppState>,
@@ -142,6 +144,8 @@ pub async fn mail(
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
+    // Permission to write does not imply permission to read.
+    permit_on(&identity, Action::Read, &view)?;
     let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let mailbox = accounts.iter().find_map(|account| {
         let said: ChannelAccount = serde_json::from_str(account.body.as_deref()?).ok()?;
@@ -224,13 +228,22 @@ async fn all_entries(
     Ok(all)
 }
 
+fn note_author(agent: Option<AgentId>, api_key: Option<&str>) -> Party {
+    match agent {
+        Some(agent) => Party::Agent { agent },
+        None => Party::Supervisor {
+            agent: None,
+            api_key: api_key.map(str::to_owned),
+        },
+    }
+}
+
 /// Returns the author and body of a message, note or whisper, or `None` for any other entry.
 fn author_and_text(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
     match &entry.content {
         EntryContent::Message { author, body } => Some((author.clone(), body)),
-        EntryContent::Note { agent, body } | EntryContent::Whisper { agent, body } => {
-            Some((Party::Agent { agent: *agent }, body))
-        }
+        EntryContent::Note { agent, api_key, body } => Some((note_author(*agent, api_key.as_deref()), body)),
+        EntryContent::Whisper { agent, body } => Some((Party::Agent { agent: *agent }, body)),
         _ => None,
     }
 }
@@ -267,7 +280,10 @@ impl ConversationExport {
             let who = |agent: &AgentId| self.name(&Party::Agent { agent: *agent }, &name_of);
             let line = match &entry.content {
                 EntryContent::Message { author, body } => format!("{}: {}", self.name(author, &name_of), body.text),
-                EntryContent::Note { agent, body } => format!("{} (note): {}", who(agent), body.text),
+                EntryContent::Note { agent, api_key, body } => {
+                    let author = note_author(*agent, api_key.as_deref());
+                    format!("{} (note): {}", self.name(&author, &name_of), body.text)
+                }
                 EntryContent::Whisper { agent, body } => format!("{} (to agents): {}", who(agent), body.text),
                 EntryContent::Joined { agent, .. } | EntryContent::ParticipantJoined { agent, .. } => {
                     format!("* {} joined", who(agent))

@@ -66,7 +66,10 @@ pub struct ChannelAccountList {
 /// # Errors
 ///
 /// Returns 403 `forbidden` if the caller is not staff.
-#[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)))]
+#[utoipa::path(
+    get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+)]
 pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
     let all = list_resources(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
@@ -123,7 +126,8 @@ pub struct ExternalAddress {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/external-participants", tag = "participants", request_body = ExternalParticipantBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
 )]
 pub async fn set_external_participant(
     State(state): State<AppState>,
@@ -206,7 +210,8 @@ pub struct IntegrationNoteRequest {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/integration", tag = "contacts",
     params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
-    responses((status = 200, body = IntegrationResponse))
+    responses((status = 200, body = IntegrationResponse)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
 )]
 pub async fn integration_lookup(
     State(state): State<AppState>,
@@ -233,7 +238,8 @@ pub async fn integration_lookup(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/integration/notes", tag = "contacts", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = Empty))
+    responses((status = 200, body = Empty)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
 )]
 pub async fn note(
     State(state): State<AppState>,
@@ -276,7 +282,8 @@ pub struct SmsSegmentsResponse {
 ///
 /// Returns 401 if the request has no valid token.
 #[utoipa::path(
-    post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse))
+    post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse)),
+    extensions(("x-permission" = json!("authenticated")))
 )]
 pub async fn parts(
     _: Caller,

@@ -76,7 +76,8 @@ pub struct SurveyAnswers {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
     params(("conversation" = String, Path, description = "`conv_…`")),
-    responses((status = 200, body = PostChatSurvey))
+    responses((status = 200, body = PostChatSurvey)),
+    extensions(("x-permission" = json!("customer")))
 )]
 pub async fn post_chat_survey(
     State(state): State<AppState>,
@@ -119,7 +120,8 @@ pub async fn post_chat_survey(
 #[utoipa::path(
     get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
     params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
-    responses((status = 200, body = SurveyPrompt))
+    responses((status = 200, body = SurveyPrompt)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
     let (ticket, survey, _) = resolve_token(&state, &ticket).await?;
@@ -137,7 +139,8 @@ pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<S
 #[utoipa::path(
     post, path = "/v1/surveys/{token}", tag = "feedback", security(()), request_body = SurveyAnswers,
     params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn answer(
     State(state): State<AppState>,

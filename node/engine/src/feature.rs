@@ -29,7 +29,8 @@ pub trait Feature: Send + Sync + 'static {
         OpenApiRouter::new()
     }
 
-    /// Returns the HTTP routes that the feature serves on the admin port. They appear in `/openapi.json`.
+    /// Returns the HTTP routes that the feature serves on the admin port. Those under `/v1/admin/tenants/{tenant}` are
+    /// also served on the public port, unless their `x-permission` is `operator`. They appear in `/openapi.json`.
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
         OpenApiRouter::new()
     }

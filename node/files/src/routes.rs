@@ -196,7 +196,8 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
     post, path = "/v1/conversations/{conversation}/files", tag = "files",
     params(("conversation" = String, Path, description = "`conv_…`"), UploadParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 201, description = "The file was uploaded, or a resumable upload was started", body = UploadResponse, headers(("Location" = String))))
+    responses((status = 201, description = "The file was uploaded, or a resumable upload was started", body = UploadResponse, headers(("Location" = String)))),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn create_upload(
     State(state): State<AppState>,
@@ -415,7 +416,8 @@ async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Resu
 #[utoipa::path(
     head, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
-    responses((status = 200, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64), ("Upload-Length" = u64))))
+    responses((status = 200, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64), ("Upload-Length" = u64)))),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn upload_state(
     State(state): State<AppState>,
@@ -458,7 +460,8 @@ pub async fn upload_state(
     patch, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`"), ("Upload-Offset" = u64, Header, description = "The byte offset at which the body starts")),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
-    responses((status = 204, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64))))
+    responses((status = 204, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64)))),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
 )]
 pub async fn resume_upload(
     State(state): State<AppState>,
@@ -494,7 +497,8 @@ pub async fn resume_upload(
 #[utoipa::path(
     get, path = "/v1/files/{file}/link", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
-    responses((status = 200, body = FileLink))
+    responses((status = 200, body = FileLink)),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
 )]
 pub async fn link(
     State(state): State<AppState>,
@@ -591,7 +595,8 @@ async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Re
     responses(
         (status = 200, description = "The whole file", content_type = "application/octet-stream", body = Vec<u8>),
         (status = 206, description = "The requested byte range", content_type = "application/octet-stream", body = Vec<u8>)
-    )
+    ),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn download(
     State(state): State<AppState>,
@@ -795,7 +800,8 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
 #[utoipa::path(
     delete, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
-    responses((status = 204, description = "The file or upload was deleted"))
+    responses((status = 204, description = "The file or upload was deleted")),
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write | data:erase")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -34,7 +34,8 @@ fn no_login() -> Problem {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
-    responses((status = 200, body = Login))
+    responses((status = 200, body = Login)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -65,7 +66,8 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -107,7 +109,8 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -47,7 +47,8 @@ pub struct LoginParams {
 /// Redirects the browser to the provider. On failure, redirects to the agent workspace, which displays the error.
 #[utoipa::path(
     get, path = "/v1/login", tag = "me", params(LoginParams), security(()),
-    responses((status = 303, description = "A redirect to the identity provider, or to the agent workspace on failure"))
+    responses((status = 303, description = "A redirect to the identity provider, or to the agent workspace on failure")),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn begin(
     State(state): State<AppState>,
@@ -91,7 +92,8 @@ pub struct CallbackParams {
 /// This is the OpenID Connect redirect URI to register with the identity provider.
 #[utoipa::path(
     get, path = "/v1/login/callback", tag = "me", params(CallbackParams), security(()),
-    responses((status = 303, description = "A redirect to the agent workspace, with a token or an error message in the URL fragment"))
+    responses((status = 303, description = "A redirect to the agent workspace, with a token or an error message in the URL fragment")),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn callback(
     State(state): State<AppState>,
@@ -143,7 +145,8 @@ pub struct RenewTokenResponse {
 /// `login_unavailable` if the provider is unreachable or returns an error.
 #[utoipa::path(
     post, path = "/v1/login/renew", tag = "me", security(()),
-    responses((status = 200, body = RenewTokenResponse))
+    responses((status = 200, body = RenewTokenResponse)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
     let renewed = async {

@@ -1,11 +1,11 @@
 //! Staff tokens issued by the cluster, for tenants that have neither single sign-on nor their own token issuer.
 
 use axum::extract::State;
-use engine::http::caller::Administrator;
+use engine::http::caller::{Administrator, token_role};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::TokenClaims;
 use engine::{AppState, Reply, query};
-use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
+use protocol::token::{Grant, SigningKey, issue_token, unix_now_s};
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -43,11 +43,13 @@ pub struct StaffTokenResponse {
 /// `staff.ten_…`.
 ///
 /// # Errors
-/// Returns 404 `unknown_tenant` or `unknown_agent` if the tenant or agent does not exist.
+/// Returns 404 `unknown_tenant` or `unknown_agent` if the tenant or agent does not exist, and 403 `forbidden` if the
+/// agent has permissions or queues that the caller lacks.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = StaffTokenRequest,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("agent" = String, Path, description = "The agent ID (`agt_…`)")),
-    responses((status = 200, body = StaffTokenResponse))
+    responses((status = 200, body = StaffTokenResponse)),
+    extensions(("x-permission" = json!("members:write")))
 )]
 pub async fn issue(
     State(state): State<AppState>,
@@ -55,7 +57,7 @@ pub async fn issue(
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
     JsonBody(StaffTokenRequest { hours }): JsonBody<StaffTokenRequest>,
 ) -> Reply<StaffTokenResponse> {
-    let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
+    let Some(record) = state.query(tenant, query::Access::ById(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
             format!("agent {agent} was not found"),
@@ -69,11 +71,7 @@ pub async fn issue(
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {
         tenant,
-        role: if routing::roles::is_supervisory(&record.settings.role) {
-            Role::Supervisor
-        } else {
-            Role::Agent
-        },
+        role: token_role(record.permissions),
         subject: record.settings.name.clone(),
         audience,
         issuer,

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use protocol::access::{Permission, Requirement};
 use routing::resources::{Needed, ResourceContent, ResourceId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -100,6 +101,9 @@ pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     /// Whether agents and supervisors may read resources of this kind.
     const STAFF_READABLE: bool = false;
 
+    /// The permission that creating, changing or deleting a resource of this kind requires.
+    const WRITE_PERMISSION: Permission = Permission::SettingsWrite;
+
     /// The names of write-only fields, which the API never returns.
     const HIDDEN: &'static [&'static str] = &[];
 
@@ -135,6 +139,8 @@ pub struct Kind {
     pub schemas: fn(&mut Vec<(String, RefOr<Schema>)>),
     /// Whether agents and supervisors may read resources of this kind.
     pub for_staff: bool,
+    /// The permission that changing a resource of this kind requires.
+    pub write_permission: Permission,
     /// The names of write-only fields, which the API never returns.
     pub hidden: &'static [&'static str],
     /// Returns the queues and resources that a JSON body refers to. The list is empty if the body cannot be
@@ -153,6 +159,7 @@ impl Kind {
                 T::schemas(schemas);
             },
             for_staff: T::STAFF_READABLE,
+            write_permission: T::WRITE_PERMISSION,
             hidden: T::HIDDEN,
             needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {
@@ -166,6 +173,18 @@ impl Kind {
                     needs: said.needs(),
                 })
             },
+        }
+    }
+
+    /// Returns what reading resources of this kind, and their earlier versions, requires.
+    pub fn read_requirement(&self) -> Requirement {
+        match self.write_permission {
+            Permission::SettingsWrite => Requirement::any_of(&[Permission::SettingsRead]),
+            Permission::MembersWrite => Requirement::any_of(&[Permission::MembersRead]),
+            write @ (Permission::ContentWrite | Permission::DataErase) => {
+                Requirement::any_of(&[Permission::SettingsRead, write])
+            }
+            write => Requirement::any_of(&[write]),
         }
     }
 

@@ -28,6 +28,7 @@ use std::sync::Arc;
 use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
+use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
 
 mod permission;
@@ -341,7 +342,7 @@ impl Identity {
         match &self.who {
             IdentityKind::Customer(customer) => Principal::Customer(customer.clone()),
             IdentityKind::Agent { agent, .. } => Principal::Agent(*agent),
-            IdentityKind::ApiKey(name) => Principal::Admin(format!("api_key:{name}")),
+            IdentityKind::ApiKey(name) => Principal::Admin(format!("{API_KEY_PREFIX}{name}")),
             IdentityKind::Operator(name) => Principal::Admin(name.clone()),
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
+use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -56,17 +57,25 @@ pub enum Party {
     Device,
 }
 
+/// Returns the agent ID or the key name of a member of staff.
+fn agent_or_key(who: Option<Principal>) -> (Option<AgentId>, Option<String>) {
+    match who {
+        Some(Principal::Agent(agent)) => (Some(agent), None),
+        Some(Principal::Admin(name)) => (
+            None,
+            Some(name.strip_prefix(API_KEY_PREFIX).unwrap_or(&name).to_owned()),
+        ),
+        Some(Principal::Customer(_)) | None => (None, None),
+    }
+}
+
 impl From<MessageAuthor> for Party {
     fn from(writer: MessageAuthor) -> Self {
         match writer {
             MessageAuthor::Customer => Self::Customer,
             MessageAuthor::Agent(agent) | MessageAuthor::Participant(agent) => Self::Agent { agent },
             MessageAuthor::Supervisor(who) => {
-                let (agent, api_key) = match who {
-                    Some(Principal::Agent(agent)) => (Some(agent), None),
-                    Some(Principal::Admin(name)) => (None, Some(name)),
-                    Some(Principal::Customer(_)) | None => (None, None),
-                };
+                let (agent, api_key) = agent_or_key(who);
                 Self::Supervisor { agent, api_key }
             }
             MessageAuthor::System => Self::System,
@@ -116,8 +125,12 @@ pub enum EntryContent {
     },
     /// An internal note. Visible only to staff.
     Note {
-        /// The agent who wrote the note.
-        agent: AgentId,
+        /// The agent who wrote the note. Absent if an API key wrote it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        agent: Option<AgentId>,
+        /// The name of the API key that wrote the note. Absent if an agent wrote it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        api_key: Option<String>,
         /// The text of the note.
         body: Text,
     },
@@ -269,10 +282,11 @@ impl TranscriptEntry {
                 author: viewer.writer(author).into(),
                 body: body.into(),
             },
-            EntryKind::Note { agent, body } => EntryContent::Note {
-                agent: *agent,
-                body: body.into(),
-            },
+            EntryKind::Note { by, body } => {
+                let (agent, api_key) = agent_or_key(Some(by.clone()));
+                let body = body.into();
+                EntryContent::Note { agent, api_key, body }
+            }
             EntryKind::Joined { agent } => EntryContent::Joined {
                 agent: *agent,
                 name: None,

@@ -15,6 +15,7 @@ mod lifecycle;
 mod mentions;
 mod openapi;
 mod participants;
+mod permissions;
 mod policy;
 mod policy_edit;
 mod resources;

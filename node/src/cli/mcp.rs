@@ -1,7 +1,7 @@
 //! `kaiwa mcp`: a Model Context Protocol (MCP) server on standard input and output.
 //!
-//! Each tool makes one request to the public API with the user's token. It therefore has exactly that user's
-//! permissions, and the audit log attributes its reads to that user.
+//! Each tool makes one request to the public API with the given token or API key. It therefore has exactly those
+//! permissions, and the audit log attributes its reads to that user or key.
 
 use std::time::Duration;
 
@@ -55,12 +55,12 @@ const TOOLS: [(&str, &str, &[Argument]); 8] = [
     ),
     (
         "live_report",
-        "Returns the current state of queues and agents. Requires the supervisor role.",
+        "Returns the current state of queues and agents. Requires the reports:read permission.",
         &[],
     ),
     (
         "report",
-        "Returns service levels, wait times and handling times for a period. Requires the supervisor role.",
+        "Returns service levels, wait times and handling times for a period. Requires the reports:read permission.",
         &[
             (
                 "from_ms",
@@ -99,7 +99,7 @@ pub(super) struct McpArgs {
     /// URL of a node's public API. Several comma-separated URLs are tried in order until one is reachable
     #[arg(long, value_name = "URL", env = "KAIWA_URL", value_delimiter = ',', required = true)]
     url: Vec<String>,
-    /// Name of the environment variable that contains an agent's or supervisor's token
+    /// Name of the environment variable that contains an API key or a staff token
     #[arg(long, value_name = "NAME", default_value = "KAIWA_TOKEN")]
     token_env: String,
     /// Allow the AI assistant to send messages to customers. By default, it can only save drafts
@@ -116,7 +116,7 @@ struct Tools {
 pub(super) fn run(args: McpArgs) -> Result<(), CliError> {
     let missing = |_| {
         CliError::Usage(format!(
-            "the environment variable {} is not set: set it to a token from `kaiwa token issue`",
+            "the environment variable {} is not set: set it to an API key or to a token from `kaiwa token issue`",
             args.token_env
         ))
     };

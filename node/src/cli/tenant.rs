@@ -312,7 +312,13 @@ async fn apply(
     LoadOptions { dry_run, force }: LoadOptions,
     tell: impl Fn(&str),
 ) -> Result<(TenantId, Existing), CliError> {
-    let rows = tenants(admin).await?;
+    let rows = match (tenants(admin).await, wanted) {
+        // Only the operator can list tenants.
+        (Err(CliError::Refused(refusal)), Some(tenant)) if refusal.code() == "unknown_route" => {
+            vec![named(admin, &tenant.to_string()).await?]
+        }
+        (rows, _) => rows?,
+    };
     let called = |name: &str| rows.iter().filter(|row| row.name == name).collect::<Vec<_>>();
     let same_name = match (called(&file.name), &file.were.tenant) {
         (rows, Some(was)) if rows.is_empty() => called(was),
@@ -659,6 +665,14 @@ pub(super) async fn tenants(admin: &Admin) -> Result<Vec<TenantRow>, CliError> {
 
 /// Looks up a tenant by name or ID, and fails unless exactly one tenant matches.
 pub(super) async fn named(admin: &Admin, wanted: &str) -> Result<TenantRow, CliError> {
+    // Only the operator can list tenants, but an API key can retrieve its own by ID.
+    if let Ok(tenant) = wanted.parse::<TenantId>()
+        && let Ok(row) = admin
+            .call_until_done(Method::GET, &format!("/v1/admin/tenants/{tenant}"), None)
+            .await
+    {
+        return read(row);
+    }
     one_of(tenants(admin).await?, wanted)
 }
 

@@ -80,7 +80,8 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
 #[utoipa::path(
     post, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels", request_body = CallReport,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
-    responses((status = 200, body = CallPlan))
+    responses((status = 200, body = CallPlan)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
@@ -95,7 +96,8 @@ pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallRepo
 #[utoipa::path(
     get, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
-    responses((status = 200, body = OpenCalls))
+    responses((status = 200, body = OpenCalls)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
     let (mut calls, mut after) = (Vec::new(), None);
@@ -153,7 +155,8 @@ pub struct PlanChangesParams {
 #[utoipa::path(
     get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), PlanChangesParams),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn changes(
     line: AuthenticatedLine,
@@ -199,7 +202,8 @@ pub struct RecordingParams {
     post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), RecordingParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("public")))
 )]
 pub async fn recording(
     line: AuthenticatedLine,

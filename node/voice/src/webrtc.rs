@@ -88,7 +88,8 @@ fn browser_call<'v>(state: &AppState, identity: &Identity, view: &'v Conversatio
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/call", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = CallSetup))
+    responses((status = 200, body = CallSetup)),
+    extensions(("x-permission" = json!("customer | conversations:handle")))
 )]
 pub async fn setup(
     State(state): State<AppState>,
@@ -149,7 +150,8 @@ pub async fn setup(
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/softphone", tag = "conversations", request_body = SessionDescription,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
-    responses((status = 200, body = SessionDescription))
+    responses((status = 200, body = SessionDescription)),
+    extensions(("x-permission" = json!("conversations:handle")))
 )]
 pub async fn softphone(
     State(state): State<AppState>,

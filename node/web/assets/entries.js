@@ -86,7 +86,7 @@ export class Entries {
     const item = element("li", `entry${among || thirdParty ? " note" : ""}${agent ? " mine" : ""}`, said);
     if (old) item.append(make("details", {}, element("summary", "", say.quoted), old));
     if (isFile) item.append(shownFile(this.api(), content));
-    const label = among && (kind === "note" ? say.note_by : say.whispers)(names.agent(agent));
+    const label = among && (kind === "note" ? say.note_by : say.whispers)(content.api_key ?? names.agent(agent));
     const came = this.came(entry, known);
     const other = thirdParty || (content.author?.name ?? (content.author?.role === "system" ? "kaiwa" : names.customer(known)));
     item.append(element("small", "", `${label || (agent ? names.agent(agent) : other)} · ${at}${came ? ` · ${say[came]}` : ""}`));

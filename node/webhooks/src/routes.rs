@@ -222,7 +222,8 @@ fn parse_cursor(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = WebhookStatusList))
+    responses((status = 200, body = WebhookStatusList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -243,7 +244,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
-    responses((status = 200, body = ChannelStatusList))
+    responses((status = 200, body = ChannelStatusList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn channels(
     State(state): State<AppState>,
@@ -324,7 +326,8 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
     params(
         ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook"), DeliveryListParams
     ),
-    responses((status = 200, body = DeliveryPage))
+    responses((status = 200, body = DeliveryPage)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn deliveries(
     State(state): State<AppState>,
@@ -386,7 +389,8 @@ pub async fn deliveries(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn replay(
     State(state): State<AppState>,
@@ -409,7 +413,8 @@ pub async fn replay(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the channel account")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn replay_channel(
     State(state): State<AppState>,

@@ -511,7 +511,7 @@ impl Act {
             }
             Self::Note(c, a) => Command::PostNote {
                 conversation: pick(tenant, *c, &[])?.conversation,
-                agent: agent(*a),
+                by: Principal::Agent(agent(*a)),
                 body: body(),
             },
             Self::Read(c, n) => {

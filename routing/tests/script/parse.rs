@@ -687,7 +687,7 @@ fn agents_command(
     Ok(match name {
         "note" => Command::PostNote {
             conversation,
-            agent,
+            by: Principal::Agent(agent),
             body: body(args.next("text")?),
         },
         "pause" => Command::Pause {

@@ -242,7 +242,7 @@ impl Names {
     fn entry(&self, kind: &EntryKind) -> String {
         match kind {
             EntryKind::Message { author, body } => format!("{} says \"{}\"", self.author(author), body.text),
-            EntryKind::Note { agent, body } => format!("{} notes \"{}\"", self.a(*agent), body.text),
+            EntryKind::Note { by, body } => format!("{} notes \"{}\"", self.principal(by), body.text),
             EntryKind::Joined { agent } => format!("{} joined", self.a(*agent)),
             EntryKind::TookOver { agent } => format!("{} took over", self.a(*agent)),
             EntryKind::Left { agent, reason } => format!("{} left ({reason:?})", self.a(*agent)),

@@ -51,7 +51,8 @@ pub struct AgentListParams {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), AgentListParams),
-    responses((status = 200, body = AgentPage))
+    responses((status = 200, body = AgentPage)),
+    extensions(("x-permission" = json!("members:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -79,7 +80,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
-    responses((status = 200, body = Agent))
+    responses((status = 200, body = Agent)),
+    extensions(("x-permission" = json!("members:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -140,7 +142,8 @@ async fn check_routable(
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("members:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -171,7 +174,8 @@ pub async fn put(
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("members:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -204,7 +208,8 @@ pub struct AccessBody {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
-    responses((status = 200, body = AccessBody))
+    responses((status = 200, body = AccessBody)),
+    extensions(("x-permission" = json!("members:read")))
 )]
 pub async fn get_access(
     State(state): State<AppState>,
@@ -226,7 +231,8 @@ pub async fn get_access(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings", request_body = AccessBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
-    responses((status = 200, body = AccessBody))
+    responses((status = 200, body = AccessBody)),
+    extensions(("x-permission" = json!("members:write")))
 )]
 pub async fn put_access(
     State(state): State<AppState>,

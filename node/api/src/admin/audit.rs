@@ -45,7 +45,8 @@ pub struct AuditLogParams {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/audit", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), AuditLogParams),
-    responses((status = 200, description = "JSON Lines, with one audit record per line.", content_type = "application/jsonl", body = String))
+    responses((status = 200, description = "JSON Lines, with one audit record per line.", content_type = "application/jsonl", body = String)),
+    extensions(("x-permission" = json!("audit:read")))
 )]
 pub async fn audit(
     State(state): State<AppState>,

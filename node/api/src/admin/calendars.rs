@@ -63,7 +63,8 @@ pub struct CalendarList {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/calendars", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = CalendarList))
+    responses((status = 200, body = CalendarList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -84,7 +85,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
-    responses((status = 200, body = CalendarView))
+    responses((status = 200, body = CalendarView)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -109,7 +111,8 @@ pub async fn get(
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar."), PolicyEditParams
     ),
-    responses((status = 200, body = PolicyEditResponse))
+    responses((status = 200, body = PolicyEditResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -130,7 +133,8 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -150,7 +154,8 @@ pub async fn remove(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = RoutingBody))
+    responses((status = 200, body = RoutingBody)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get_routing(
     State(state): State<AppState>,
@@ -170,7 +175,8 @@ pub async fn get_routing(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), PolicyEditParams),
-    responses((status = 200, body = PolicyEditResponse))
+    responses((status = 200, body = PolicyEditResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put_routing(
     State(state): State<AppState>,

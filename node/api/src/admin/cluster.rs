@@ -84,7 +84,8 @@ pub struct InitClusterResponse {
 /// if a node already belongs to a cluster, cannot be reached or uses a different data format.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
-    responses((status = 200, body = InitClusterResponse))
+    responses((status = 200, body = InitClusterResponse)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn init(
     State(state): State<AppState>,
@@ -175,7 +176,8 @@ fn replica(from: &ShardStatus) -> ShardBody {
 /// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/status", tag = "cluster",
-    responses((status = 200, body = StatusBody))
+    responses((status = 200, body = StatusBody)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<StatusBody> {
     let ClusterStatus {
@@ -240,7 +242,8 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
 /// is incompatible, and `not_finished` if the change timed out.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/nodes", tag = "cluster", request_body = NodeBody,
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn add_node(
     State(state): State<AppState>,
@@ -264,7 +267,8 @@ pub async fn add_node(
 #[utoipa::path(
     delete, path = "/v1/admin/cluster/nodes/{node}", tag = "cluster",
     params(("node" = u64, Path, description = "The ID of the node.")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn remove_node(
     State(state): State<AppState>,
@@ -307,7 +311,8 @@ pub struct ReplicasBody {
 /// Returns `invalid` if `replicas` is less than 3.
 #[utoipa::path(
     put, path = "/v1/admin/cluster/replicas", tag = "cluster", request_body = ReplicasBody,
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn set_replicas(
     State(state): State<AppState>,
@@ -340,7 +345,8 @@ pub struct LeaderBody {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/shards/{shard}/leader", tag = "cluster", request_body = LeaderBody,
     params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata.")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn transfer_leader(
     State(state): State<AppState>,
@@ -375,7 +381,8 @@ pub struct BackupParams {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
     params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata."), BackupParams),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>))
+    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn backup(
     State(state): State<AppState>,
@@ -416,7 +423,8 @@ pub struct EnableVersionResponse {
 /// change timed out, in which case you can repeat the request.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = EnableVersionRequest,
-    responses((status = 200, body = EnableVersionResponse))
+    responses((status = 200, body = EnableVersionResponse)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn enable_version(
     State(state): State<AppState>,

@@ -7,6 +7,7 @@ use engine::query::ConversationFilter;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
+use protocol::access::Action;
 use protocol::conversation::{Conversation, ConversationPage};
 use routing::command::{Author, Command};
 use routing::ids::{ConversationId, TenantId};
@@ -39,7 +40,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ConversationListParams),
-    responses((status = 200, body = ConversationPage))
+    responses((status = 200, body = ConversationPage)),
+    extensions(("x-permission" = json!("conversations:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -63,7 +65,8 @@ pub async fn list(
         ("tenant" = String, Path, description = "The ID of the tenant."),
         ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
-    responses((status = 200, body = Conversation))
+    responses((status = 200, body = Conversation)),
+    extensions(("x-permission" = json!("conversations:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -84,7 +87,8 @@ pub async fn get(
         ("conversation" = String, Path, description = "The ID of the conversation."),
         ExplanationParams,
     ),
-    responses((status = 200, body = ExplanationResponse))
+    responses((status = 200, body = ExplanationResponse)),
+    extensions(("x-permission" = json!("conversations:read")))
 )]
 pub async fn why(
     State(state): State<AppState>,
@@ -110,7 +114,8 @@ pub async fn why(
         ("tenant" = String, Path, description = "The ID of the tenant."),
         ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn change(
     State(state): State<AppState>,
@@ -120,6 +125,7 @@ pub async fn change(
     JsonBody(OverrideBody { change }): JsonBody<OverrideBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
+    state.authorize(&identity, Action::Override, conversation).await?;
     let command = Command::OverrideConversation {
         conversation,
         by: identity.principal(),
@@ -141,7 +147,8 @@ pub async fn change(
         ("tenant" = String, Path, description = "The ID of the tenant."),
         ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn assign(
     State(state): State<AppState>,
@@ -151,6 +158,7 @@ pub async fn assign(
     JsonBody(AssignBody { agent }): JsonBody<AssignBody>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
+    state.authorize(&identity, Action::AssignByHand, conversation).await?;
     let command = Command::AssignManually {
         conversation,
         agent,
@@ -182,7 +190,8 @@ pub struct AdminCloseRequest {
         ("tenant" = String, Path, description = "The ID of the tenant."),
         ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:manage")))
 )]
 pub async fn close(
     State(state): State<AppState>,
@@ -192,6 +201,7 @@ pub async fn close(
     JsonBody(AdminCloseRequest { disposition, resolved }): JsonBody<AdminCloseRequest>,
 ) -> Reply<ReceiptBody> {
     let identity = admin.within(tenant);
+    state.authorize(&identity, Action::Close, conversation).await?;
     let command = Command::Close {
         conversation,
         by: Author::Supervisor(identity.principal()),

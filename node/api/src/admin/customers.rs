@@ -53,7 +53,8 @@ pub struct ContactBatchRequest {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ContactListParams),
-    responses((status = 200, body = ContactPage))
+    responses((status = 200, body = ContactPage)),
+    extensions(("x-permission" = json!("contacts:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -71,7 +72,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = Contact))
+    responses((status = 200, body = Contact)),
+    extensions(("x-permission" = json!("contacts:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -93,7 +95,8 @@ pub async fn get(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ErasureResponse))
+    responses((status = 200, body = ErasureResponse)),
+    extensions(("x-permission" = json!("data:erase")))
 )]
 pub async fn erase(
     State(state): State<AppState>,
@@ -111,7 +114,8 @@ pub async fn erase(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts", request_body = ContactBatchRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("contacts:write")))
 )]
 pub async fn update_batch(
     State(state): State<AppState>,

@@ -35,7 +35,8 @@ pub struct FailpointBody {
 #[utoipa::path(
     put, path = "/v1/admin/failpoints/{name}", tag = "cluster", request_body = FailpointBody,
     params(("name" = String, Path, description = "The name of the failpoint, such as `actors::queue_manager`.")),
-    responses((status = 200, body = FailpointBody))
+    responses((status = 200, body = FailpointBody)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn put(
     Path(name): Path<String>,

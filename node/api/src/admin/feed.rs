@@ -198,7 +198,8 @@ impl FeedReader {
     get, path = "/v1/admin/tenants/{tenant}/feed", tag = "feed",
     params(("tenant" = String, Path, description = "The ID of the tenant."), FeedParams),
     responses((status = 200, description = "A page of events, or a continuous event stream.",
-        content((FeedPageBody = "application/json"), (String = "text/event-stream"))))
+        content((FeedPageBody = "application/json"), (String = "text/event-stream")))),
+    extensions(("x-permission" = json!("events:read")))
 )]
 pub async fn feed(
     State(state): State<AppState>,

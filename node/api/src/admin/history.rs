@@ -61,7 +61,8 @@ pub struct HistoryExportPage {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), HistoryExportParams),
-    responses((status = 200, body = HistoryExportPage))
+    responses((status = 200, body = HistoryExportPage)),
+    extensions(("x-permission" = json!("data:export")))
 )]
 pub async fn conversations(
     State(state): State<AppState>,
@@ -141,7 +142,8 @@ pub struct PresencePage {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), PresenceHistoryParams),
-    responses((status = 200, body = PresencePage))
+    responses((status = 200, body = PresencePage)),
+    extensions(("x-permission" = json!("data:export")))
 )]
 pub async fn presences(
     State(state): State<AppState>,
@@ -171,7 +173,8 @@ pub async fn presences(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/settings", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = Setting))
+    responses((status = 200, body = Setting)),
+    extensions(("x-permission" = json!("data:export")))
 )]
 pub async fn setting(
     State(state): State<AppState>,

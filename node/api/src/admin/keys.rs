@@ -2,10 +2,11 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::http::caller::Administrator;
+use engine::http::caller::{Administrator, token_permissions};
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply};
-use protocol::token::{KeyAlgorithm, KeyError, TenantKey, check_key, reserved_key};
+use protocol::access::QueueScope;
+use protocol::token::{KeyAlgorithm, KeyError, Role, TenantKey, check_key, reserved_key};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -55,7 +56,8 @@ pub struct SigningKeyList {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/keys", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = SigningKeyList))
+    responses((status = 200, body = SigningKeyList)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -98,7 +100,8 @@ pub struct SigningKeyRequest {
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -106,6 +109,16 @@ pub async fn put(
     PathParams((tenant, kid)): PathParams<(TenantId, String)>,
     JsonBody(SigningKeyRequest { algorithm, material }): JsonBody<SigningKeyRequest>,
 ) -> Result<StatusCode, Problem> {
+    // Whoever holds a token key can sign a token for any supervisor.
+    if !admin
+        .clone()
+        .within(tenant)
+        .includes(token_permissions(Role::Supervisor), &QueueScope::All)
+    {
+        return Err(Problem::forbidden(
+            "adding a token key requires all permissions of the supervisor role, in all queues",
+        ));
+    }
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
@@ -144,7 +157,8 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -182,7 +182,8 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = PolicyView))
+    responses((status = 200, body = PolicyView)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -204,7 +205,8 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), SavePolicyParams),
-    responses((status = 200, body = SavePolicyResponse))
+    responses((status = 200, body = SavePolicyResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -282,7 +284,8 @@ pub async fn put(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = LintResponse))
+    responses((status = 200, body = LintResponse)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn lint_current(
     State(state): State<AppState>,
@@ -304,7 +307,8 @@ pub async fn lint_current(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy", request_body = PolicyBody,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = LintResponse))
+    responses((status = 200, body = LintResponse)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn lint_submitted(
     State(state): State<AppState>,
@@ -324,7 +328,8 @@ pub async fn lint_submitted(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions", tag = "policy",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = PolicyVersionList))
+    responses((status = 200, body = PolicyVersionList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn versions(
     State(state): State<AppState>,
@@ -345,7 +350,8 @@ pub async fn versions(
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("version" = u64, Path, description = "The version number, starting at 1."), PolicyDiffParams
     ),
-    responses((status = 200, body = PolicyVersionView))
+    responses((status = 200, body = PolicyVersionView)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn version(
     State(state): State<AppState>,

@@ -70,7 +70,8 @@ async fn records(state: &AppState, identity: &protocol::access::Identity) -> Res
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/queues", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = QueueList))
+    responses((status = 200, body = QueueList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -92,7 +93,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
-    responses((status = 200, body = Queue))
+    responses((status = 200, body = Queue)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -118,7 +120,8 @@ pub async fn get(
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue."), PolicyEditParams
     ),
-    responses((status = 200, body = PolicyEditResponse))
+    responses((status = 200, body = PolicyEditResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -141,7 +144,8 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -41,7 +41,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/reports", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ReportParams),
     responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
-        content((Report = "application/json"), (String = "text/csv"))))
+        content((Report = "application/json"), (String = "text/csv")))),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_report(
     State(state): State<AppState>,
@@ -62,7 +63,8 @@ pub async fn tenant_report(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/live", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = LiveBody))
+    responses((status = 200, body = LiveBody)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_live(
     State(state): State<AppState>,
@@ -81,7 +83,8 @@ pub async fn tenant_live(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/wallboard", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = Wallboard))
+    responses((status = 200, body = Wallboard)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_wallboard(
     State(state): State<AppState>,
@@ -101,7 +104,8 @@ pub async fn tenant_wallboard(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/intraday", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), IntradayParams),
-    responses((status = 200, body = IntradayReport))
+    responses((status = 200, body = IntradayReport)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_intraday(
     State(state): State<AppState>,
@@ -122,7 +126,8 @@ pub async fn tenant_intraday(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), FeedbackReportParams),
-    responses((status = 200, body = FeedbackReport))
+    responses((status = 200, body = FeedbackReport)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_feedback(
     State(state): State<AppState>,
@@ -144,7 +149,8 @@ pub async fn tenant_feedback(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = ReplayResponse))
+    responses((status = 200, body = ReplayResponse)),
+    extensions(("x-permission" = json!("reports:read")))
 )]
 pub async fn tenant_replay(
     State(state): State<AppState>,

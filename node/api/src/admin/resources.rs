@@ -27,6 +27,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::resource_checks;
+use crate::access::{PERMISSION_EXTENSION, resource_requirement};
 use crate::policy_versions::author_name;
 
 /// Returns the admin routes that manage configuration resources.
@@ -219,7 +220,8 @@ pub(crate) async fn page(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourceListParams),
-    responses((status = 200, body = AnyResourcePage))
+    responses((status = 200, body = AnyResourcePage)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -243,7 +245,8 @@ pub async fn list(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
         ("name" = String, Path, description = "The name of the resource."), VersionParams
     ),
-    responses((status = 200, body = AnyResourceVersion))
+    responses((status = 200, body = AnyResourceVersion)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -279,7 +282,8 @@ pub async fn get(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
         ("name" = String, Path, description = "The name of the resource."), VersionListParams
     ),
-    responses((status = 200, body = AnyResourceHistory))
+    responses((status = 200, body = AnyResourceHistory)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
 )]
 pub async fn versions(
     State(state): State<AppState>,
@@ -349,7 +353,8 @@ async fn save(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
         ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -383,7 +388,8 @@ pub async fn put(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
         ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -404,7 +410,7 @@ pub async fn remove(
 
 /// Creates, replaces and deletes resources of any kind atomically.
 ///
-/// Either all changes are applied or none is.
+/// Either all changes are applied or none is. Each change needs the permission of its kind.
 ///
 /// # Errors
 /// Returns `unknown_kind` if a kind does not exist, and `stale_version` if an `expected_version` does not match.
@@ -413,7 +419,8 @@ pub async fn remove(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/resources", tag = "resources", request_body = ResourceChanges,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
 )]
 pub async fn change(
     State(state): State<AppState>,
@@ -422,8 +429,11 @@ pub async fn change(
     key: RequestKey,
     JsonBody(body): JsonBody<ResourceChanges, TENANT_MAX_BYTES>,
 ) -> Reply<ReceiptBody> {
+    let identity = admin.clone().within(tenant);
     let change = |(at, change): (usize, ResourceChangeBody)| {
         let kind = find_kind(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
+        let permitted = identity.require(kind.write_permission);
+        permitted.map_err(|denied| Problem::from(denied).at(format!("/changes/{at}/kind")))?;
         let content = change.resource.map(|AnyResource(said)| {
             let tree = json_tree(said.to_string().as_bytes()).map_err(|_| Problem::internal())?;
             read(&state, kind, &tree, &format!("/changes/{at}/resource"))
@@ -465,7 +475,8 @@ pub(crate) fn per_kind(mut description: Value) -> Value {
         };
         for (path, item) in &paths {
             let mut item = own(item);
-            for operation in item.as_object_mut().into_iter().flat_map(Map::values_mut) {
+            for (method, operation) in item.as_object_mut().into_iter().flatten() {
+                operation[PERMISSION_EXTENSION] = json!(resource_requirement(&kind, method == "get").to_string());
                 let id = operation["operationId"].as_str().unwrap_or_default();
                 operation["operationId"] = json!(id.replace("_kind", &format!("_{}", kind.word)));
                 if let Some(parameters) = operation["parameters"].as_array_mut() {

@@ -79,7 +79,8 @@ pub struct RuleTestResponse {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = RuleTestRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = RuleTestResponse))
+    responses((status = 200, body = RuleTestResponse)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn test_rules(
     State(state): State<AppState>,

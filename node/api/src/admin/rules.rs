@@ -28,7 +28,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = RulesBody))
+    responses((status = 200, body = RulesBody)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -52,7 +53,8 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings", request_body = RulesBody,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = PolicyEditResponse))
+    responses((status = 200, body = PolicyEditResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,

@@ -52,7 +52,8 @@ async fn skills(state: &AppState, tenant: TenantId) -> Result<BTreeMap<SkillName
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/skills", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = SkillList))
+    responses((status = 200, body = SkillList)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -74,7 +75,8 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
-    responses((status = 200, body = SkillBody))
+    responses((status = 200, body = SkillBody)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -94,7 +96,8 @@ pub async fn get(
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings", request_body = SkillBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
-    responses((status = 200, body = PolicyEditResponse))
+    responses((status = 200, body = PolicyEditResponse)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -114,7 +117,8 @@ pub async fn put(
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
-    responses((status = 200, body = ReceiptBody))
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("settings:write")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -62,7 +62,10 @@ pub struct TenantList {
 ///
 /// # Errors
 /// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
-#[utoipa::path(get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)))]
+#[utoipa::path(
+    get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)),
+    extensions(("x-permission" = json!("operator")))
+)]
 pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
     let directory = state.backend.metadata();
     let tenants = directory.tenants.values().map(Tenant::from).collect();
@@ -78,7 +81,8 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = Tenant))
+    responses((status = 200, body = Tenant)),
+    extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -136,7 +140,8 @@ pub struct StorageUsage {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/disk-usage", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = DiskUsage))
+    responses((status = 200, body = DiskUsage)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn disk(
     State(state): State<AppState>,
@@ -196,7 +201,8 @@ pub struct TenantBody {
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}", tag = "tenants", request_body = TenantBody,
     params(("tenant" = String, Path, description = "The ID of the tenant: `ten_` followed by 32 hexadecimal digits of your choice.")),
-    responses((status = 204))
+    responses((status = 204)),
+    extensions(("x-permission" = json!("operator")))
 )]
 pub async fn put(
     State(state): State<AppState>,

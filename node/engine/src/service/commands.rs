@@ -14,6 +14,7 @@ use routing::channels::OutboundStart;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, TenantId};
+use routing::limits::CUSTOMER_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::Classification;
 use runtime::clock;
@@ -138,6 +139,30 @@ impl Start {
             schedule: self.schedule.map(Into::into),
             callback: self.callback,
         }))
+    }
+}
+
+/// Returns the customer of a new conversation: the caller if they are a customer, and otherwise `given`.
+///
+/// # Errors
+/// Returns an error if a customer names someone else, or if anyone else gives no valid customer ID.
+pub fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId, Problem> {
+    match (identity.customer(), given) {
+        (Some(own), None) => Ok(own.clone()),
+        (Some(own), Some(given)) if own.0 == given => Ok(own.clone()),
+        (Some(_), Some(_)) => {
+            Err(Problem::forbidden("customers can start only their own conversations").at("/customer"))
+        }
+        (None, None) => Err(Problem::invalid(
+            "missing_field",
+            "/customer",
+            "`customer` is required when staff start a conversation",
+        )),
+        (None, Some(given)) if given.is_empty() || given.len() > CUSTOMER_MAX_BYTES => {
+            let detail = format!("a customer ID must be 1 to {CUSTOMER_MAX_BYTES} bytes long");
+            Err(Problem::invalid("invalid", "/customer", detail))
+        }
+        (None, Some(given)) => Ok(CustomerId(given)),
     }
 }
 
@@ -390,14 +415,7 @@ async fn on_conversation(
             Box::pin(self::view(core, identity, conversation, action)).await?,
         )),
     };
-    let supervising = matches!(frame, ClientFrame::Transfer { .. } | ClientFrame::Pull { .. })
-        && match Box::pin(self::view(core, identity, conversation, Action::Override)).await {
-            Ok(_) => true,
-            Err(problem) if problem.status == 403 || problem.status == 404 => false,
-            Err(problem) => return Err(problem),
-        };
     let request = OnConversation {
-        supervising,
         identity,
         conversation,
         given,

@@ -24,7 +24,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use protocol::access::{Action, Identity, IdentityKind, Permission};
-use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text};
+use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text, web_chat};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
 use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
@@ -335,7 +335,8 @@ impl Connection {
         self.commands -= 1;
         match result {
             Ok(receipt) => {
-                if let (true, Some(conversation)) = (started, receipt.conversation) {
+                // Anyone else must ask to follow, which checks their access.
+                if let (true, Some(conversation)) = (started && self.for_customer(), receipt.conversation) {
                     self.follow(conversation, None, false, None);
                 }
                 if receipt.repeated {
@@ -399,6 +400,7 @@ pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
 async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: CommandRequest) -> Result<Receipt, Problem> {
     let ClientFrame::Start {
         number,
+        customer,
         channel,
         attributes,
         message,
@@ -408,13 +410,16 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: Comma
     else {
         return Err(Problem::internal());
     };
-    let IdentityKind::Customer(customer) = &identity.who else {
-        return Err(Problem::forbidden("only customers can start a conversation"));
-    };
+    let customer = commands::on_behalf_of(identity, customer)?;
+    // Only the REST route resolves recipients and checks a team's queues.
+    if identity.customer().is_none() && (channel != web_chat() || !identity.queues.is_all()) {
+        let detail = "use `POST /v1/conversations` for channels other than `web_chat`, or if a team limits your queues";
+        return Err(Problem::bad_request("invalid_frame", detail));
+    }
     let mut start = Start {
         message,
         callback,
-        ..Start::new(identity, customer.clone(), channel, attributes, schedule)?
+        ..Start::new(identity, customer, channel, attributes, schedule)?
     };
     let classification = backend.classify(identity.tenant, &mut start).await?;
     let key = Some(identity.key(request.instance, number));

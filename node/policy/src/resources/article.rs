@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -31,6 +32,7 @@ pub struct Article {
 
 impl Resource for Article {
     const KIND: &'static str = "article";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {

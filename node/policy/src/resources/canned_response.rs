@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use protocol::access::Permission;
 use regex::Regex;
 use routing::ids::QueueId;
 use routing::resources::Needed;
@@ -47,6 +48,7 @@ pub struct CannedResponse {
 
 impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {

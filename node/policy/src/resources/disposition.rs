@@ -1,3 +1,4 @@
+use protocol::access::Permission;
 use routing::ids::QueueId;
 use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,7 @@ pub struct Disposition {
 
 impl Resource for Disposition {
     const KIND: &'static str = "disposition";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {

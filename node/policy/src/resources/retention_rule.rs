@@ -1,3 +1,4 @@
+use protocol::access::Permission;
 use routing::ids::{Channel, QueueId};
 use routing::keys::RuleNumber;
 use routing::resources::Needed;
@@ -47,6 +48,7 @@ impl RetentionRule {
 
 impl Resource for RetentionRule {
     const KIND: &'static str = "retention_rule";
+    const WRITE_PERMISSION: Permission = Permission::DataErase;
 
     fn needs(&self) -> Vec<Needed> {
         self.queues.iter().copied().map(Needed::Queue).collect()

@@ -19,6 +19,7 @@ pub struct CustomRole {
 
 impl Resource for CustomRole {
     const KIND: &'static str = routing::roles::ROLE_KIND;
+    const WRITE_PERMISSION: Permission = Permission::MembersWrite;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let why = "only the built-in `owner` role can have `workspace:own`";

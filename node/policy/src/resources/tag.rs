@@ -1,3 +1,4 @@
+use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -18,5 +19,6 @@ pub struct Tag {
 
 impl Resource for Tag {
     const KIND: &'static str = "tag";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
 }

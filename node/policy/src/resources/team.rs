@@ -1,3 +1,4 @@
+use protocol::access::Permission;
 use routing::ids::QueueId;
 use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,7 @@ pub struct Team {
 
 impl Resource for Team {
     const KIND: &'static str = routing::roles::TEAM_KIND;
+    const WRITE_PERMISSION: Permission = Permission::MembersWrite;
 
     fn needs(&self) -> Vec<Needed> {
         self.queues.iter().flatten().copied().map(Needed::Queue).collect()

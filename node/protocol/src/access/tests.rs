@@ -268,3 +268,85 @@ fn customer_cannot_set_keep_age() {
     assert_eq!(permit_keep_age(&customer("ann"), false), Ok(()));
     assert_eq!(permit_keep_age(&agent(1, &[]), true), Ok(()));
 }
+
+fn member(permissions: &[Permission]) -> Identity {
+    Identity {
+        permissions: Permissions::of(permissions),
+        ..supervisor()
+    }
+}
+
+fn allowed_actions(who: &Identity, view: &ConversationView) -> Vec<Action> {
+    let all = Action::ALL.into_iter();
+    all.filter(|&action| permit_on(who, action, view).is_ok()).collect()
+}
+
+#[test]
+fn read_only_person_can_only_read() {
+    let reader = Identity {
+        permissions: built_in_role("read_only").unwrap(),
+        ..supervisor()
+    };
+    for assignee in [AgentId(1), AgentId(9)] {
+        let view = view(Phase::Assigned, Some(assignee));
+        assert_eq!(allowed_actions(&reader, &view), [Action::Read, Action::Why]);
+    }
+    let frames = crate::frames::ClientFrame::REQUIREMENTS.iter();
+    let frames = frames.filter(|(_, requirement)| reader.check(*requirement).is_ok());
+    let names: Vec<_> = frames.map(|(name, _)| *name).collect();
+    assert_eq!(names, ["hello", "follow", "unfollow", "ping", "pong"]);
+}
+
+#[test]
+fn api_key_can_do_what_its_scopes_say() {
+    use Action::*;
+    let view = view(Phase::Assigned, Some(AgentId(1)));
+    let allowed = |scope| {
+        let key = Identity::new(TenantId(1), IdentityKind::ApiKey("crm".into()), Permissions::of(&[scope]));
+        allowed_actions(&key, &view)
+    };
+    assert_eq!(allowed(Permission::ConversationsRead), [Read, Why]);
+    assert_eq!(allowed(Permission::ConversationsWrite), [PostMessage, PostNote, SetAttributes, Tag]);
+    assert!(allowed(Permission::ConversationsHandle).is_empty());
+}
+
+#[test]
+fn reading_and_writing_do_not_allow_managing() {
+    use Permission::*;
+    let writer = member(&[ConversationsHandle, ConversationsRead, ConversationsWrite]);
+    let view = view(Phase::Assigned, Some(AgentId(1)));
+    assert_eq!(permit_on(&writer, Action::PostMessage, &view), Ok(()));
+    for action in [Action::Close, Action::Transfer, Action::Schedule, Action::AssignByHand] {
+        assert!(matches!(permit_on(&writer, action, &view), Err(Denied::Forbidden(_))), "{action:?}");
+    }
+}
+
+#[test]
+fn team_hides_other_queues_unless_the_person_is_involved() {
+    let limited_to = |queue| Identity {
+        queues: QueueScope::Only(Arc::new([queue].into())),
+        ..supervisor()
+    };
+    let others = view(Phase::Assigned, Some(AgentId(1)));
+    assert_eq!(permit_on(&limited_to(QUEUE), Action::Close, &others), Ok(()));
+    let outsider = limited_to(QueueId(8));
+    for action in Action::ALL {
+        assert_eq!(permit_on(&outsider, action, &others), Err(Denied::Hidden), "{action:?}");
+    }
+    let own = view(Phase::Assigned, Some(AgentId(9)));
+    assert_eq!(permit_on(&outsider, Action::Close, &own), Ok(()));
+}
+
+#[test]
+fn requirements_and_permissions_round_trip_as_text() {
+    for text in ["public", "staff", "operator", "authenticated", "customer", "customer | audit:read"] {
+        assert_eq!(text.parse::<Requirement>().unwrap().to_string(), text);
+    }
+    for text in ["", "contacts", "contacts:read | public"] {
+        assert!(text.parse::<Requirement>().is_err(), "{text}");
+    }
+    for permission in Permission::ALL {
+        assert_eq!(serde_json::json!(permission), permission.as_str());
+        assert_eq!(permission.as_str().parse(), Ok(permission));
+    }
+}

@@ -68,6 +68,9 @@ pub enum ClientFrame {
     Start {
         /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The customer for whom staff or an API key start a web chat. Customers omit it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        customer: Option<String>,
         /// The channel of the new conversation. Defaults to `web_chat`.
         #[serde(default = "web_chat")]
         channel: Channel,

@@ -24,6 +24,7 @@ fn client_frames_round_trip() {
         },
         ClientFrame::Start {
             number: 1,
+            customer: None,
             channel: web_chat(),
             attributes: [
                 ("vip".to_owned(), Attribute::Bool(true)),
@@ -68,6 +69,7 @@ fn omitted_fields_use_defaults() {
     let read = parse(r#"{"v":1,"type":"start","number":5}"#).unwrap();
     let start = ClientFrame::Start {
         number: 5,
+        customer: None,
         channel: web_chat(),
         attributes: BTreeMap::new(),
         message: None,

@@ -166,11 +166,7 @@ fn body_of(message: &Value) -> String {
 }
 
 fn operation_section(method: &str, path: &str, operation: &Value) -> String {
-    let authentication = match members(&operation["security"][0]).next() {
-        None => "no token or admin API key",
-        Some((scheme, _)) if scheme == "token" => "token",
-        Some(_) => "admin API key",
-    };
+    let permission = text(&operation["x-permission"]);
     let parameters = elements(&operation["parameters"]).iter().map(|parameter| {
         [
             format!("`{}`", text(&parameter["name"])),
@@ -185,9 +181,9 @@ fn operation_section(method: &str, path: &str, operation: &Value) -> String {
         Some(body) => format!("Request body: {}", body_of(body)),
         None => String::new(),
     };
-    // The default response is always a problem, as the introduction says.
+    // The shared responses are always problems, as the introduction says.
     let responses = members(&operation["responses"])
-        .filter(|(status, _)| *status != "default")
+        .filter(|(_, response)| response.get("$ref").is_none())
         .map(|(status, response)| [status.clone(), body_of(response), description_of(response)]);
     let summary = prose(&operation["summary"]).replace('\n', " ");
     // The operations on resources have the same summaries for every kind.
@@ -197,7 +193,7 @@ fn operation_section(method: &str, path: &str, operation: &Value) -> String {
     paragraphs(vec![
         format!("### {}{suffix}", summary.trim_end_matches('.')),
         format!("```text\n{} {path}\n```", method.to_uppercase()),
-        format!("Authentication: {authentication}"),
+        format!("Requires: `{permission}`"),
         prose(&operation["description"]),
         table(
             ["Parameter", "In", "Type", "Required", "Description"],

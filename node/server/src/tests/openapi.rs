@@ -73,11 +73,6 @@ async fn documented_paths_are_the_routed_ones() {
     let both: BTreeSet<String> = public.union(&admin).cloned().collect();
     assert_eq!(both, documented);
     assert!(
-        public
-            .iter()
-            .all(|path| !path.starts_with("/v1/admin/") && path != "/metrics")
-    );
-    assert!(
         admin
             .iter()
             .all(|path| path.starts_with("/v1/admin/") || !path.starts_with("/v1/"))
@@ -254,10 +249,19 @@ fn request_schemas_forbid_unknown_fields() {
 #[tokio::test]
 async fn document_is_served_on_both_listeners_without_a_key() {
     let rig = crate::tests::rig().await;
-    for router in [&rig.public, &rig.admin] {
+    for (router, is_public) in [(&rig.public, true), (&rig.admin, false)] {
         let got = TestNode::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
         assert_eq!(got.header("content-type"), Some("application/json"));
-        assert_eq!(got.ok(), document());
+        let served = got.ok();
+        let has = |path: &str, method: &str| served["paths"][path][method].is_object();
+        assert_eq!(served["components"], document()["components"]);
+        assert!(has("/livez", "get") && has("/v1/admin/tenants/{tenant}", "get"));
+        assert_eq!(has("/v1/me", "get"), is_public);
+        assert_eq!(has("/v1/admin/tenants/{tenant}", "put"), !is_public);
+        assert_eq!(has("/metrics", "get"), !is_public);
+        let queues = &served["paths"]["/v1/admin/tenants/{tenant}/queues"]["get"];
+        assert_eq!(queues["security"].to_string().contains("admin_key"), !is_public);
+        assert!(queues["responses"]["401"].is_object() && queues["responses"]["403"].is_object());
     }
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{close, idle, participants, resume, snooze, start};
-use crate::command::{Author, Body, Reader, Value};
+use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::ids::{AgentId, ConversationId, Seq};
+use crate::ids::{ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -149,14 +149,14 @@ fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
     idle::start_silence_timer(d, id)
 }
 
-pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: &Body) -> Result<Receipt, Rejection> {
+pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, by: &Principal, body: &Body) -> Result<Receipt, Rejection> {
     validate::body(body)?;
     d.conversation(id)?;
-    d.agent(agent)?;
+    validate::staff(d, by)?;
     let seq = d.entry(
         id,
         EntryKind::Note {
-            agent,
+            by: by.clone(),
             body: body.clone(),
         },
     )?;

@@ -2,7 +2,7 @@
 //! changes. See [`crate::turn`].
 
 use super::features;
-use crate::command::Author;
+use crate::command::{Author, Principal};
 use crate::event::{Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
 use crate::limits;
@@ -56,7 +56,7 @@ fn make(
         message::message(d, id, &author, body)?;
     }
     if let Some(note) = &moves.note {
-        message::note(d, id, agent, note)?;
+        message::note(d, id, &Principal::Agent(agent), note)?;
     }
     if let Some(rating) = moves.rating {
         close::rate(d, id, rating, None)?;

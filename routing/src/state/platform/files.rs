@@ -169,7 +169,7 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
             epoch: row.epoch,
         },
         Principal::Agent(agent) if row.role_of(*agent).is_some() => Author::Participant { agent: *agent },
-        Principal::Admin(_) if row.is_call() => Author::System,
+        Principal::Admin(name) if row.is_call() && !name.starts_with(crate::roles::API_KEY_PREFIX) => Author::System,
         _ => Author::Supervisor(by.clone()),
     })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::features;
-use crate::command::Body;
+use crate::command::{Body, Principal};
 use crate::event::{AgentItemKind, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
@@ -34,7 +34,7 @@ pub(crate) fn mention(
         recipients.len(),
         limits::MENTIONED_MAX,
     )?;
-    let receipt = message::note(d, id, by, body)?;
+    let receipt = message::note(d, id, &Principal::Agent(by), body)?;
     let seq = receipt.seq.unwrap_or_default();
     for (at, agent) in recipients.iter().enumerate() {
         if recipients[..at].contains(agent) {

@@ -39,8 +39,6 @@ pub(super) struct OnConversation<'a> {
     /// The epoch (assignment number) to use in the command.
     pub(super) epoch: Option<Epoch>,
     pub(super) view: Option<Arc<ConversationView>>,
-    /// Whether the caller may manage the conversation. It is determined only for transfers and self-assignments.
-    pub(super) supervising: bool,
 }
 
 impl OnConversation<'_> {
@@ -108,7 +106,7 @@ impl OnConversation<'_> {
             ClientFrame::Note { body, mentions, .. } => match mentions.is_empty() {
                 true => Command::PostNote {
                     conversation,
-                    agent: self.agent()?,
+                    by: self.identity.principal(),
                     body: body.into(),
                 },
                 false => Command::Mention {

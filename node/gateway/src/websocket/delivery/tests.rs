@@ -14,7 +14,7 @@ fn transcript(length: u64, rng: &mut SmallRng) -> Vec<Entry> {
         .map(|seq| {
             let kind = match rng.random_range(0..4) {
                 0 => EntryKind::Note {
-                    agent: AgentId(1),
+                    by: routing::command::Principal::Agent(AgentId(1)),
                     body: body(seq),
                 },
                 1 => EntryKind::Moved { queue: QueueId(1) },

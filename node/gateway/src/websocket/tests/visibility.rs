@@ -282,7 +282,10 @@ fn staff_only_data_is_hidden_from_customers() {
     }
     let (agent, role) = (boss, Role::Monitor);
     for hidden in [
-        EntryKind::Note { agent, body: body() },
+        EntryKind::Note {
+            by: Principal::Agent(agent),
+            body: body(),
+        },
         EntryKind::Whisper { agent, body: body() },
         EntryKind::ParticipantJoined { agent, role },
     ] {

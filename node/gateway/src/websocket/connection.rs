@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
 use engine::service::commands::{self, CommandRequest, Start};
+use engine::service::scope;
 use engine::subscriptions::inbox::{Inbox, Pushed};
 use foldhash::HashMap;
 use futures::StreamExt;
@@ -412,8 +413,9 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: Comma
     };
     let customer = commands::on_behalf_of(identity, customer)?;
     // Only the REST route resolves recipients and checks a team's queues.
-    if identity.customer().is_none() && (channel != web_chat() || !identity.queues.is_all()) {
-        let detail = "use `POST /v1/conversations` for channels other than `web_chat`, or if a team limits your queues";
+    if identity.customer().is_none() && (channel != web_chat() || !scope::served_queues(identity).is_all()) {
+        let detail =
+            "use `POST /v1/conversations` for channels other than `web_chat`, or if you are limited to some queues";
         return Err(Problem::bad_request("invalid_frame", detail));
     }
     let mut start = Start {

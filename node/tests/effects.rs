@@ -158,7 +158,9 @@ impl World {
     async fn write(&self, customer: &str, numbers: Range<u32>) {
         let node = self.nodes.cluster.api_url(self.alive[0]).unwrap();
         for text in texts(customer, numbers) {
-            let url = format!("{node}/v1/channels/{TENANT}/texts?key=the-gateway-secret&id={text}&from={customer}&text={text}");
+            let url = format!(
+                "{node}/v1/channels/{TENANT}/texts?key=the-gateway-secret&id={text}&from={customer}&text={text}"
+            );
             let is_accepted = async || self.nodes.http.get(&url).send().await.unwrap().status().is_success();
             self.wait(&text, is_accepted).await;
         }

@@ -1,7 +1,9 @@
 //! Extractors and response types that the routes of all features share.
 
 pub mod action;
+pub mod api_key;
 pub mod caller;
 pub mod client_address;
 pub mod input;
 pub mod session_cookie;
+pub mod stream_access;

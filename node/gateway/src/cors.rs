@@ -53,7 +53,8 @@ impl AllowedOrigins {
     /// The layer also allows:
     ///
     /// - Requests whose bearer token permits the request's origin.
-    /// - All preflight requests, because they carry no token. This is safe because the API does not use cookies.
+    /// - All preflight requests, because they carry no token. This is safe because the layer never allows
+    ///   credentials, so browsers send no such request with the session cookie.
     /// - All requests under `/v1/widgets/`, because each widget checks its own list of origins.
     pub fn layer(&self) -> CorsLayer {
         let origins = self.clone();

@@ -67,7 +67,7 @@ impl From<&NodeConfig> for GatewaySettings {
     fn from(config: &NodeConfig) -> Self {
         let limits = &config.limits;
         Self {
-            allowed_origins: config.auth.allowed_origins.clone(),
+            allowed_origins: config.auth.browser_origins(),
             connections_per_principal: limits.connections_per_principal,
             rates: RateLimiter::new(limits.rate_per_principal, limits.burst_per_principal),
             handshake: Duration::from_millis(limits.handshake_timeout_ms),

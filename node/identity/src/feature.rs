@@ -31,11 +31,14 @@ impl Feature for IdentityFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes()
+        routes::routes().merge(crate::sessions::routes::public_routes())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin_routes::routes().merge(staff_tokens::routes())
+        admin_routes::routes()
+            .merge(staff_tokens::routes())
+            .merge(crate::sessions::routes::admin_routes())
+            .merge(crate::api_keys::routes())
     }
 
     fn protocol_routes(&self, state: &AppState) -> Router {

@@ -22,6 +22,7 @@
 //! tokens of API requests, and `protocol` defines the access rules.
 
 pub mod admin_routes;
+pub mod api_keys;
 mod feature;
 pub mod oidc;
 pub mod routes;

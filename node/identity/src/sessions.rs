@@ -1,5 +1,7 @@
 //! Sessions of signed-in people. Every way of signing in ends with [`start`].
 
+pub mod routes;
+
 use std::time::Duration;
 
 use axum::http::HeaderValue;

@@ -110,6 +110,15 @@ pub struct AuthSettings {
     pub public_url: String,
 }
 
+impl AuthSettings {
+    /// Returns the configured origins from which browsers may send bearer tokens. They include `public_url`, because a
+    /// page that was served there connects to any node.
+    pub fn browser_origins(&self) -> Vec<String> {
+        let origins = self.allowed_origins.iter().chain([&self.public_url]);
+        origins.filter(|origin| !origin.is_empty()).cloned().collect()
+    }
+}
+
 /// A named key for the admin API or for encryption. Its `Debug` output redacts the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AdminKey {

@@ -331,7 +331,7 @@ fn routers(
     };
     let engine = engine.clone();
     let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
-    let cors = AllowedOrigins::new(&config.auth.allowed_origins, node_urls.clone());
+    let cors = AllowedOrigins::new(&config.auth.browser_origins(), node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
     let public = public
         .layer(cors.layer())

@@ -2,6 +2,7 @@
 
 mod access_matrix;
 mod admin;
+mod api_keys;
 mod api_reference;
 mod audit;
 pub(crate) mod authorization;
@@ -22,6 +23,7 @@ mod resources;
 mod roles;
 mod scoping;
 mod search;
+mod sessions;
 mod tags;
 mod unroutable;
 mod untrusted_tenants;

@@ -20,6 +20,7 @@
 //! ```
 
 mod accounts;
+mod credentials;
 pub mod uploads;
 
 use std::collections::BTreeMap;
@@ -70,6 +71,8 @@ use runtime::error::EngineError;
 use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tower::ServiceExt;
+
+pub use self::credentials::TestSession;
 
 /// The tenant that the test helpers use by default.
 pub const OWN_TENANT: TenantId = TenantId(1);

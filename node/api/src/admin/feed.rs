@@ -15,6 +15,7 @@ use engine::AppState;
 use engine::feed::{Feed, FeedEvent, wants};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, page_limit};
+use engine::http::stream_access::StreamAccess;
 use engine::query::{self, FeedPage};
 use futures::stream;
 use protocol::frames::close;
@@ -79,6 +80,7 @@ pub struct FeedPageBody {
 /// One client's position in a tenant's feed, with its type filter and page size.
 struct FeedReader {
     state: AppState,
+    access: StreamAccess,
     types: Vec<String>,
     limit: usize,
     feed: Feed,
@@ -86,7 +88,13 @@ struct FeedReader {
 }
 
 impl FeedReader {
-    async fn new(state: AppState, tenant: TenantId, params: &FeedParams, after: Option<&str>) -> Result<Self, Problem> {
+    async fn new(
+        state: AppState,
+        access: StreamAccess,
+        tenant: TenantId,
+        params: &FeedParams,
+        after: Option<&str>,
+    ) -> Result<Self, Problem> {
         let types = params.types.as_deref().unwrap_or_default().split(',').map(str::trim);
         let mut reader = Self {
             types: types.filter(|word| !word.is_empty()).map(str::to_owned).collect(),
@@ -94,6 +102,7 @@ impl FeedReader {
             feed: Feed::of(tenant, state.backend.status().cluster),
             after: 0,
             state,
+            access,
         };
         let FeedPage { first, last, .. } = reader.read(u64::MAX).await?;
         reader.after = match after {
@@ -158,6 +167,7 @@ impl FeedReader {
         let latest = until.max(Instant::now() + SEARCH_MAX);
         loop {
             let page = self.read(self.after).await?;
+            self.access.check().await?;
             if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
                 return Err(self.gone(
                     first.number,
@@ -174,7 +184,11 @@ impl FeedReader {
             }
             if was_empty {
                 let grown = self.state.backend.wait_for_feed(self.feed.tenant, self.after);
-                if timeout_at(until.min(Instant::now() + LIVENESS_INTERVAL), grown).await == Ok(false) {
+                let waited = tokio::select! {
+                    waited = timeout_at(until.min(Instant::now() + LIVENESS_INTERVAL), grown) => waited,
+                    problem = self.access.ended() => return Err(problem),
+                };
+                if waited == Ok(false) {
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
@@ -203,7 +217,7 @@ impl FeedReader {
 )]
 pub async fn feed(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<FeedParams>,
     headers: HeaderMap,
@@ -218,7 +232,8 @@ pub async fn feed(
     }
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let after = text(LAST_EVENT_ID).or(params.after.as_deref());
-    let mut reader = FeedReader::new(state, tenant, &params, after).await?;
+    let access = StreamAccess::new(&state, admin.within(tenant), &headers);
+    let mut reader = FeedReader::new(state, access, tenant, &params, after).await?;
     if let Ok(socket) = socket {
         let shutdown = ShutdownSignal::new(shutdown.as_deref());
         return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));

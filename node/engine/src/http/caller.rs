@@ -13,15 +13,21 @@ use protocol::access::{Identity, IdentityKind, Permissions, built_in_role};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
 use routing::ids::{AgentId, CustomerId, TenantId};
+use runtime::clock;
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 use tokio::time::Instant;
 
+use super::api_key::{api_key_identity, record_use};
+use super::session_cookie;
 use crate::query;
 use crate::service::AppState;
 use crate::service::auth::{AuthError, VerifiedToken};
 use crate::service::backend::{Authenticator, Backend};
+use crate::service::credentials::{
+    VerifiedSession, is_api_key, is_session_token, verify_api_key, verify_session_token,
+};
 use crate::service::request_key::RequestKey;
 
 /// An extractor for the authenticated caller on the public port: a customer, a member of the workspace or an API key.
@@ -176,6 +182,18 @@ pub async fn staff_identity(backend: &dyn Backend, tenant: TenantId, agent: Agen
     resolve(backend, tenant, query::Access::ById(agent)).await
 }
 
+/// Returns the identity of the person who is signed in to a session, with all permissions of their role.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the agent is unknown or disabled. Also fails if the query fails.
+pub async fn session_identity(backend: &dyn Backend, verified: &VerifiedSession) -> Result<Identity, Problem> {
+    let identity = staff_identity(backend, verified.tenant, verified.session.agent).await?;
+    Ok(Identity {
+        session: Some(verified.session.id),
+        ..identity
+    })
+}
+
 async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access) -> Result<Identity, Problem> {
     let access = backend.query(tenant, person).await?.ok_or(AuthError::UnknownAgent)?;
     if backend.metadata().is_disabled(tenant, access.agent) {
@@ -192,13 +210,26 @@ async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access)
     })
 }
 
-/// Authenticates a request on the public port. The operator's keys are not valid there.
+/// Authenticates a request on the public port by its bearer token or API key or, if it has neither, by its session
+/// cookie. The operator's keys are not valid there.
 ///
 /// # Errors
 /// Returns 401 if the credential is missing or invalid, and 403 if its owner has no access. Also fails if the cluster is
 /// unavailable.
 pub async fn authenticate(parts: &Parts, state: &AppState) -> Result<Identity, Problem> {
-    let token = bearer(&parts.headers).ok_or(AuthError::Missing)?;
+    let backend = &*state.backend;
+    let Some(token) = bearer(&parts.headers) else {
+        let session = session_cookie::authenticate(state, parts).await?;
+        return session_identity(backend, &session.ok_or(AuthError::Missing)?).await;
+    };
+    if is_api_key(token) {
+        let identity = api_key_identity(backend, &verify_api_key(backend, token, clock::now_ms()).await?).await?;
+        record_use(&state.backend, &identity);
+        return Ok(identity);
+    }
+    if is_session_token(token) {
+        return session_identity(backend, &verify_session_token(backend, token, clock::now_ms()).await?).await;
+    }
     let verified = verify(&*state.authority, &*state.backend, token).await??;
     identify(&*state.backend, verified).await
 }

@@ -153,6 +153,11 @@ impl Accounts {
         self.tenants.get(&tenant)?.api_keys.get(&id)
     }
 
+    /// Returns the API key with this name, which may have expired.
+    pub fn api_key_named(&self, tenant: TenantId, name: &str) -> Option<&Arc<ApiKey>> {
+        self.api_keys(tenant).find(|key| key.name == name)
+    }
+
     /// Returns all API keys of a tenant, including expired ones.
     pub fn api_keys(&self, tenant: TenantId) -> impl Iterator<Item = &Arc<ApiKey>> {
         let own = self.tenants.get(&tenant).into_iter();

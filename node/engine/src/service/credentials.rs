@@ -131,20 +131,30 @@ async fn find<T>(backend: &dyn Backend, look_up: impl Fn(&Accounts) -> Option<T>
     Ok(look_up(&backend.metadata().accounts))
 }
 
-/// Returns a session that has not ended. It checks no secret.
+/// Returns a session that this node has already authenticated, if it has not ended since. It checks no secret.
 ///
 /// # Errors
-/// Returns `session_expired` (401) if the session has ended, and 503 if that cannot be determined.
-pub async fn live_session(
+/// Returns `session_expired` (401) if the session has ended.
+pub fn local_session(
     backend: &dyn Backend,
     tenant: TenantId,
     id: SessionId,
     now_ms: Millis,
 ) -> Result<VerifiedSession, Problem> {
-    let session = find(backend, |accounts| accounts.session(tenant, id).cloned()).await?;
+    let session = backend.metadata().accounts.session(tenant, id).cloned();
     let session = session.filter(|session| now_ms < session.expires_at_ms);
     let session = session.ok_or_else(session_expired)?;
     Ok(VerifiedSession { tenant, session })
+}
+
+async fn live_session(
+    backend: &dyn Backend,
+    tenant: TenantId,
+    id: SessionId,
+    now_ms: Millis,
+) -> Result<VerifiedSession, Problem> {
+    find(backend, |accounts| accounts.session(tenant, id).cloned()).await?;
+    local_session(backend, tenant, id, now_ms)
 }
 
 /// Verifies the value of a session cookie.

@@ -23,9 +23,9 @@ pub struct Caller {
     pub name: String,
     /// A web origin from which the token may be used, in addition to the configured origins.
     pub origin: Option<String>,
-    /// The token's expiry time in milliseconds since the Unix epoch.
+    /// The expiry time of the token, or of its session if it has one, in milliseconds since the Unix epoch.
     pub expires_at_ms: Millis,
-    /// The key that signed the token.
+    /// The tenant's key that signed the token. It is empty for sessions and API keys.
     pub signed_by: SignedBy,
 }
 
@@ -41,7 +41,16 @@ pub trait GatewayBackend: CommandExecutor {
     /// Returns an error if the token is invalid or expired, or if its user has no access. If the cluster is temporarily
     /// unavailable, the error has `retry_after_ms` set.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
-    /// Returns a counter that increases whenever any tenant's agents or signing keys change. It is cheap to call.
+    /// Returns the current permissions of the user of an open connection, who presented `token`. A session outlasts the
+    /// token that opened the connection.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::identify`].
+    async fn identify_again(&self, _caller: &Caller, token: &str) -> Result<Caller, Problem> {
+        self.identify(token).await
+    }
+    /// Returns a counter that increases whenever any tenant's agents or signing keys change, or a session or API key is
+    /// revoked. It is cheap to call.
     fn permissions_version(&self) -> u64;
     /// Returns whether the caller's signing key and agent settings are unchanged since the token was verified,
     /// according to this node's local state. If not, the connection verifies the token again.

@@ -5,11 +5,16 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use engine::access_log::AccessLogDedup;
 use engine::executor::CommandExecutor;
-use engine::http::caller::{identify, verify};
+use engine::http::api_key::{api_key_identity, record_use};
+use engine::http::caller::{identify, session_identity, verify};
 use engine::query::{AnyOutput, AnyQuery};
+use engine::service::auth::SignedBy;
 use engine::service::backend::{self, Authenticator};
 use engine::service::classify::classify;
 use engine::service::commands::Start;
+use engine::service::credentials::{
+    VerifiedSession, is_api_key, is_session_token, local_session, verify_api_key, verify_session_token,
+};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::{AppState, Engine};
@@ -20,10 +25,14 @@ use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::settings::{AgentSettings, Classification};
+use runtime::clock;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
+
+/// How long a connection lasts if its API key does not expire, in milliseconds.
+const API_KEY_CONNECTION_MAX_MS: Millis = 365 * 86_400_000;
 
 /// A [`GatewayBackend`] that serves WebSocket connections from a running node's engine.
 pub struct NodeBackend {
@@ -44,6 +53,20 @@ pub async fn authenticate_caller(
     engine: &dyn backend::Backend,
     token: &str,
 ) -> Result<Caller, Problem> {
+    if is_session_token(token) {
+        return session_caller(engine, &verify_session_token(engine, token, clock::now_ms()).await?).await;
+    }
+    if is_api_key(token) {
+        let now_ms = clock::now_ms();
+        let verified = verify_api_key(engine, token, now_ms).await?;
+        return Ok(Caller {
+            identity: api_key_identity(engine, &verified).await?,
+            name: verified.key.name.clone(),
+            origin: None,
+            expires_at_ms: verified.valid_until_ms.min(now_ms + API_KEY_CONNECTION_MAX_MS),
+            signed_by: SignedBy::default(),
+        });
+    }
     let verified = verify(authority, engine, token).await.map_err(Problem::from)?;
     let verified = verified.map_err(Problem::from)?;
     let (subject, expires_at_s) = (verified.subject.clone(), verified.expires_at_s);
@@ -59,6 +82,22 @@ pub async fn authenticate_caller(
         origin,
         expires_at_ms: expires_at_s.saturating_mul(1_000),
         signed_by,
+    })
+}
+
+/// Returns the person who is signed in to a session. Their connection lasts as long as the session, not the token.
+async fn session_caller(engine: &dyn backend::Backend, verified: &VerifiedSession) -> Result<Caller, Problem> {
+    let identity = session_identity(engine, verified).await?;
+    let name = match &identity.who {
+        IdentityKind::Agent { settings, .. } => settings.name.clone(),
+        _ => verified.session.agent.to_string(),
+    };
+    Ok(Caller {
+        identity,
+        name,
+        origin: None,
+        expires_at_ms: verified.session.expires_at_ms,
+        signed_by: SignedBy::default(),
     })
 }
 
@@ -93,7 +132,17 @@ impl CommandExecutor for NodeBackend {
 #[async_trait]
 impl GatewayBackend for NodeBackend {
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        authenticate_caller(&*self.state.authority, &self.engine, token).await
+        let caller = authenticate_caller(&*self.state.authority, &self.engine, token).await?;
+        record_use(&self.state.backend, &caller.identity);
+        Ok(caller)
+    }
+
+    async fn identify_again(&self, caller: &Caller, token: &str) -> Result<Caller, Problem> {
+        let Some(id) = caller.identity.session else {
+            return self.identify(token).await;
+        };
+        let session = local_session(&self.engine, caller.identity.tenant, id, clock::now_ms())?;
+        session_caller(&self.engine, &session).await
     }
 
     fn permissions_version(&self) -> u64 {
@@ -107,7 +156,13 @@ impl GatewayBackend for NodeBackend {
         }: &Caller,
     ) -> bool {
         let directory = self.engine.metadata();
-        let key = self.state.token_key(identity.tenant, &signed_by.kid).ok().flatten();
+        let credential_is = match identity.session {
+            Some(id) => directory.accounts.session(identity.tenant, id).is_some(),
+            None => {
+                let key = self.state.token_key(identity.tenant, &signed_by.kid).ok().flatten();
+                key.is_some_and(|key| signed_by.is(&key))
+            }
+        };
         let agent_is = match &identity.who {
             IdentityKind::Agent { agent, settings } => {
                 let now = self.engine.local_agent_settings(identity.tenant, *agent);
@@ -115,9 +170,11 @@ impl GatewayBackend for NodeBackend {
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
                     && self.engine.local_access_fingerprint(identity.tenant, settings) == identity.fingerprint
             }
-            IdentityKind::Customer(_) | IdentityKind::ApiKey(_) | IdentityKind::Operator(_) => true,
+            // Few connections use API keys, and verifying one again is cheap.
+            IdentityKind::ApiKey(_) => false,
+            IdentityKind::Customer(_) | IdentityKind::Operator(_) => true,
         };
-        agent_is && key.is_some_and(|key| signed_by.is(&key))
+        agent_is && credential_is
     }
 
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {

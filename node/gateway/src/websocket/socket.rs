@@ -34,6 +34,8 @@ const DRAIN_SPREAD_MS: u64 = 2_000;
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
 /// The number of consecutive rate-limited frames allowed before the connection is closed.
 const RATE_VIOLATIONS_MAX: u32 = 256;
+/// How often an idle connection of staff looks for a revocation, so that it closes within a second.
+const RIGHTS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The reason that a connection closes: its metric label, its close code, and whether queued frames are sent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -286,8 +288,10 @@ impl Socket {
     async fn run_session(&mut self, connection: &mut Connection, caller: &Caller) -> CloseReason {
         let settings = &self.gateway.settings;
         let now = Instant::now();
-        let left_ms = caller.expires_at_ms.saturating_sub(self.gateway.backend.now_ms());
-        let token_ends = now + Duration::from_millis(left_ms.min(365 * 86_400_000));
+        let mut expires_at_ms = caller.expires_at_ms;
+        let mut token_ends = self.instant_of(expires_at_ms);
+        let is_staff = caller.identity.customer().is_none();
+        let mut rights_at = is_staff.then(|| now + RIGHTS_INTERVAL);
         let allowance = settings.rates.of(&caller.identity);
         let mut offences = 0;
         let mut leave_at: Option<Instant> = None;
@@ -302,6 +306,10 @@ impl Socket {
             connection.look_at_rights();
             if connection.is_over() {
                 return CloseReason::cut("access_ended", close::POLICY);
+            }
+            if connection.expires_at_ms() < expires_at_ms {
+                expires_at_ms = connection.expires_at_ms();
+                token_ends = self.instant_of(expires_at_ms);
             }
             connection.start_reads(&self.out);
             if let Some(reason) = self.out.abort_reason() {
@@ -319,6 +327,7 @@ impl Socket {
             }
             let (writing, reading) = (self.writing(), connection.can_accept_frame());
             let wake_at = sweep_at.min(token_ends).min(leave_at.unwrap_or(token_ends));
+            let wake_at = rights_at.map_or(wake_at, |at| at.min(wake_at));
             if timer.deadline() != wake_at {
                 timer.as_mut().reset(wake_at);
             }
@@ -377,6 +386,10 @@ impl Socket {
                     if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
                         return CloseReason::DRAINING;
                     }
+                    rights_at = is_staff.then(|| now + RIGHTS_INTERVAL);
+                    if now < sweep_at {
+                        continue;
+                    }
                     sweep_at = now + Duration::from_secs(1);
                     connection.forget_ended(false);
                     connection.ask_lost_views();
@@ -387,6 +400,12 @@ impl Socket {
                 }
             }
         }
+    }
+
+    /// Converts a time in Unix milliseconds to an instant that is at most a year away.
+    fn instant_of(&self, at_ms: u64) -> Instant {
+        let left_ms = at_ms.saturating_sub(self.gateway.backend.now_ms());
+        Instant::now() + Duration::from_millis(left_ms.min(365 * 86_400_000))
     }
 
     /// Returns whether any frames are queued or unflushed.

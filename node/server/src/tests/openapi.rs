@@ -45,6 +45,8 @@ fn concrete(path: &str) -> String {
         .replace("{calendar}", "cal_00000000000000000000000000000001")
         .replace("{queue}", "que_00000000000000000000000000000001")
         .replace("{agent}", "agt_00000000000000000000000000000001")
+        .replace("{session}", "ses_00000000000000000000000000000001")
+        .replace("{api_key}", "key_00000000000000000000000000000001")
         .replace("{node}", "1")
         .replace("{shard}", "1")
         .replace("{kid}", "a-key")

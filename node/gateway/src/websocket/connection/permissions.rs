@@ -45,13 +45,19 @@ impl Connection {
         }
         self.rights.checking = true;
         let (backend, token) = (Arc::clone(&self.backend), self.rights.token.clone());
+        let caller = Arc::clone(&self.caller);
         self.jobs.push(Box::pin(async move {
-            let result = backend.identify(&token).await;
+            let result = backend.identify_again(&caller, &token).await;
             if result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
                 tokio::time::sleep(READ_RETRY_DELAY).await;
             }
             JobResult::Identified(result)
         }));
+    }
+
+    /// Returns when the caller's credential expires. Rotating an API key can bring this time forward.
+    pub(in crate::websocket) fn expires_at_ms(&self) -> u64 {
+        self.caller.expires_at_ms
     }
 
     /// Returns whether the caller's access has been revoked.

@@ -12,6 +12,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::http::session_cookie::set_cookie;
 use engine::metadata::accounts::{AccountCommand, SignInMethod};
 use engine::service::credentials::local_session;
+use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
 use protocol::access::{Identity, IdentityKind, Permission};
@@ -262,8 +263,8 @@ pub async fn revoke_session(
 /// The agent can sign in again. To prevent that, disable the agent.
 ///
 /// # Errors
-/// Returns 404 `unknown_agent` if the agent does not exist, and 403 `forbidden` if the agent is an owner and the caller
-/// lacks `workspace:own`.
+/// Returns 404 `unknown_agent` if the agent does not exist, and 403 `forbidden` if the agent has more access than
+/// the caller.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}/sessions", tag = "settings",
     extensions(("x-permission" = json!("members:write"))),
@@ -279,11 +280,13 @@ pub async fn revoke_agent_sessions(
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
 ) -> Result<StatusCode, Problem> {
     let by = admin.within(tenant);
-    let access = state.query(tenant, query::Access::ById(agent)).await?;
-    let access = access.ok_or_else(|| Problem::not_found("unknown_agent", format!("agent {agent} was not found")))?;
-    if access.permissions.contains(Permission::WorkspaceOwn) {
-        by.require(Permission::WorkspaceOwn)?;
+    if state.query(tenant, query::Agent(agent)).await?.is_none() {
+        return Err(Problem::not_found(
+            "unknown_agent",
+            format!("agent {agent} was not found"),
+        ));
     }
+    check_can_manage(&state, &by, agent).await?;
     state.audit_change(&by, "revoke_sessions", agent).await?;
     state.end_sessions(tenant, agent, None).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -56,7 +56,9 @@ class Node:
         self.admin = f"http://127.0.0.1:{admin}"
         self.file = self.folder / f"node-{number}.toml"
         self.key = secrets.token_hex(32)
-        self.environment = {**os.environ, "KAIWA_ADMIN_KEY": self.key, "KAIWA_ADMIN_URL": self.admin}
+        # An `[abuse]` section in `more` turns the budgets of anonymous visitors on for loopback.
+        exempt = {} if "[abuse]" in more else {"KAIWA_ABUSE__EXEMPT": "127.0.0.0/8"}
+        self.environment = {**exempt, **os.environ, "KAIWA_ADMIN_KEY": self.key, "KAIWA_ADMIN_URL": self.admin}
         self.file.write_text(f"""
 [node]
 id = {number}

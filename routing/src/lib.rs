@@ -82,6 +82,7 @@ pub mod random;
 pub mod rejection;
 pub mod report;
 pub mod resources;
+pub mod rich;
 pub mod roles;
 pub mod settings;
 pub mod simulation;

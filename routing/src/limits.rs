@@ -171,6 +171,20 @@ pub const FILE_MAX_BYTES: u64 = 10 << 20;
 pub const FILE_PART_MAX_BYTES: usize = 64 << 10;
 /// The maximum number of unfinished uploads per tenant.
 pub const UPLOADS_MAX: usize = 1_000;
+/// The part of [`UPLOADS_MAX`] that customers, including those on channels, can use. The rest is reserved for staff.
+pub const CUSTOMER_UPLOADS_MAX: usize = 750;
+/// The part of [`CUSTOMER_UPLOADS_MAX`] that anonymous visitors can use.
+pub const VISITOR_UPLOADS_MAX: usize = 250;
+/// The maximum number of unfinished uploads in one conversation. Customers can use half of them.
+pub const UPLOADS_PER_CONVERSATION_MAX: usize = 64;
+/// The maximum number of unfinished uploads of one uploader.
+pub const UPLOADS_PER_UPLOADER_MAX: usize = 32;
+/// The maximum number of unfinished uploads of one anonymous visitor.
+pub const UPLOADS_PER_VISITOR_MAX: usize = 8;
+/// The idle time after which an anonymous visitor's unfinished upload can be discarded, in milliseconds (one hour).
+pub const VISITOR_UPLOAD_TTL_MS: u64 = 3_600_000;
+/// The maximum number of open conversations of anonymous visitors per tenant.
+pub const VISITOR_CONVERSATIONS_MAX: usize = 50_000;
 /// The idle time after which an unfinished upload can be discarded, in milliseconds (one day).
 pub const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
 /// The maximum total size of the files that a tenant stores in the cluster, in bytes (64 GiB).

@@ -209,6 +209,12 @@ pub enum Rejection {
     /// A closed conversation cannot be reopened, because its queue was deleted. Apply [`crate::command::Command::Reroute`] first.
     #[error("cannot reopen conversation {0}: its queue was deleted, so it must be routed to another queue first")]
     QueueDeleted(ConversationId),
+    /// A structured message is malformed. Contains the reason.
+    #[error("the rich message is invalid: {0}")]
+    InvalidRichMessage(String),
+    /// Another upload cannot start until an unfinished one ends.
+    #[error("too many uploads are in progress; finish or cancel one, or try again later")]
+    TooManyUploads,
 }
 
 impl Rejection {
@@ -234,6 +240,8 @@ impl Rejection {
             Self::NothingOutstanding => "nothing_outstanding",
             Self::QueueFull(_) => "queue_full",
             Self::QuotaExceeded { .. } => "quota_exceeded",
+            Self::InvalidRichMessage(_) => "invalid_rich_message",
+            Self::TooManyUploads => "too_many_uploads",
             Self::TooLarge { .. } => "too_large",
             Self::Invalid { .. } => "invalid",
             Self::TooLateToReopen { .. } => "too_late_to_reopen",

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::query::{self, ConversationFilter};
+use engine::service::abuse;
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
 use engine::service::commands::{Start, on_behalf_of};
@@ -22,6 +23,7 @@ use protocol::limits::PAGE_MAX;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId};
 use routing::settings::Requirement;
+use runtime::budgets::Budget;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -139,6 +141,7 @@ pub async fn start(
         reject_staff_only_field(!body.tags.is_empty(), "/tags")?;
         reject_staff_only_field(body.to.is_some(), "/to")?;
     }
+    abuse::charge(Budget::Conversations)?;
     let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
     start.tags = tags::validate_tags(&state, identity.tenant, body.tags, "/tags").await?;

@@ -8,6 +8,7 @@ use axum::http::Uri;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
 use axum::{Extension, Router};
+use engine::http::client::scope_client;
 use engine::{AppState, Feature};
 use runtime::limits::REQUEST_MAX_BYTES;
 use runtime::metrics;
@@ -50,6 +51,7 @@ impl Routers {
                 .layer(from_fn_with_state((Arc::new(rules), state.clone()), enforce))
                 .layer(Extension(Arc::new(OpenApiSpec::for_port(features.to_vec(), port))))
                 .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
+                .layer(axum::middleware::from_fn_with_state(state.budgets.clone(), scope_client))
                 .layer(from_fn(record_metrics))
                 .with_state(state.clone())
         };

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
 use engine::executor::{CommandExecutor, list_resources};
+use engine::service::abuse;
 use engine::{AppState, counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
@@ -22,6 +23,7 @@ use policy::resources::{Assistant, LlmProvider, RedactionRule, Redactor, Resourc
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
 use routing::resources::{ResourceId, ResourceVersion};
+use runtime::budgets::Budget;
 use runtime::clock::now_ms;
 use runtime::egress::{Egress, EgressError};
 use runtime::http_client::read_limited;
@@ -60,6 +62,9 @@ static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::
 struct DailyUsage {
     day: u64,
     calls: u32,
+    /// The number of today's calls that anonymous visitors caused.
+    #[serde(default)]
+    visitor_calls: u32,
     /// The sequence number of the last processed item in the tenant's event feed.
     read: u64,
 }
@@ -197,13 +202,35 @@ impl<'a> LlmClient<'a> {
     }
 
     /// Counts a call against the customer's daily limit, so that one customer cannot exhaust the tenant's budget.
-    fn check_customer_limit(&self, customer: &CustomerId) -> Result<(), Problem> {
+    async fn check_customer_limit(&self, customer: &CustomerId) -> Result<(), Problem> {
         let calls = CUSTOMER_CALLS.get_with((now_ms() / DAY_MS, self.tenant, customer.clone()), Arc::default);
         if calls.fetch_add(1, Ordering::Relaxed) < CALLS_PER_CUSTOMER_MAX {
-            return Ok(());
+            return match customer.is_visitor() {
+                true => self.consume_visitor_share().await,
+                false => Ok(()),
+            };
         }
         metrics::model_call("over_budget");
         let detail = format!("this customer has reached the daily limit of {CALLS_PER_CUSTOMER_MAX} model calls");
+        Err(Problem::unprocessable("budget_exhausted", detail))
+    }
+
+    /// Counts a call that an anonymous visitor causes. Visitors can use half of the daily quota, which leaves the rest
+    /// for staff and other customers.
+    async fn consume_visitor_share(&self) -> Result<(), Problem> {
+        let (today, most) = (now_ms() / DAY_MS, self.settings.requests_per_day.div_ceil(2));
+        let count = |used: &mut DailyUsage| {
+            if used.day < today {
+                (used.day, used.calls, used.visitor_calls) = (today, 0, 0);
+            }
+            used.visitor_calls = used.visitor_calls.saturating_add(1);
+            used.visitor_calls <= most
+        };
+        if abuse::charge(Budget::ModelCalls).is_ok() && counters::change(self.core, self.tenant, &self.id, count).await? {
+            return Ok(());
+        }
+        metrics::model_call("over_budget");
+        let detail = "anonymous visitors have used up their share of the language model calls";
         Err(Problem::unprocessable("budget_exhausted", detail))
     }
 
@@ -213,7 +240,7 @@ impl<'a> LlmClient<'a> {
         let (today, most) = (now_ms() / DAY_MS, self.settings.requests_per_day);
         let count = |used: &mut DailyUsage| {
             if used.day < today {
-                (used.day, used.calls) = (today, 0);
+                (used.day, used.calls, used.visitor_calls) = (today, 0, 0);
             }
             used.calls = used.calls.saturating_add(1);
             used.calls <= most

@@ -4,11 +4,13 @@ use axum::extract::State;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::receipt::Empty;
+use engine::service::abuse;
 use engine::{AppState, Reply};
 use policy::articles::ArticleHit;
 use policy::language::detect;
 use policy::resources::Article;
 use routing::ids::{ConversationId, TenantId};
+use runtime::budgets::Budget;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -76,6 +78,7 @@ pub async fn find(
     Caller(identity): Caller,
     JsonBody(question): JsonBody<ArticleSearchRequest>,
 ) -> Reply<ArticleSearchResponse> {
+    abuse::charge(Budget::Searches)?;
     question
         .ask(&state, identity.tenant, identity.customer().is_none())
         .await
@@ -108,6 +111,7 @@ pub async fn vote(
     Caller(identity): Caller,
     JsonBody(ArticleVote { article, helpful }): JsonBody<ArticleVote>,
 ) -> Reply<Empty> {
+    abuse::charge(Budget::Feedback)?;
     let found: Option<Article> = state.resource(identity.tenant, &article).await?;
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
         return Err(Problem::not_found(

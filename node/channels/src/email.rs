@@ -151,6 +151,10 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         auto_reply_reason(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
     attributes.insert(AUTOMATIC.to_owned(), automatic);
     let name = display_name(&header(if reply_to.is_some() { "reply-to" } else { "from" }));
+    let text = match mail.attachments().count().saturating_sub(FILES_MAX) {
+        0 => text,
+        omitted => format!("({omitted} attachments were not accepted: the limit is {FILES_MAX} per email)\n{text}"),
+    };
     let files = mail.attachments().take(FILES_MAX).map(|part| {
         let name = files::routes::ordinary_name(part.attachment_name().unwrap_or("file"));
         (name, Bytes::copy_from_slice(part.contents()))

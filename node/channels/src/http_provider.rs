@@ -39,7 +39,7 @@ use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessa
 /// The maximum size of a downloaded attachment, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
 /// The maximum number of attachments downloaded for one message.
-const FILES_MAX: usize = 20;
+pub(crate) const FILES_MAX: usize = 20;
 
 impl ChannelConfig for HttpService {
     fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
@@ -80,7 +80,7 @@ fn remote_files(given: &Value) -> Vec<RemoteFile> {
         })
     };
     let all = given.as_array().map_or(std::slice::from_ref(given), Vec::as_slice);
-    all.iter().filter_map(one).take(FILES_MAX).collect()
+    all.iter().filter_map(one).collect()
 }
 
 struct InboundMapping {

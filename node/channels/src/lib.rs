@@ -25,6 +25,7 @@
 //! This crate is not a mail server or an SMS gateway, and relies on external ones. Live chat connections are in the
 //! `gateway` crate, calls are in `voice`, and assignment to agents is in `routing`.
 
+mod challenge;
 pub mod channel;
 pub mod delivery;
 pub mod email;
@@ -48,6 +49,7 @@ use std::collections::BTreeMap;
 use engine::AppState;
 use engine::executor::list_resources;
 use engine::query::{self, is_full};
+use engine::service::blocklist;
 use engine::service::commands::{self, ContinueTarget, Start};
 use engine::service::message_text::RICH;
 use engine::service::request_key::RequestKey;
@@ -60,6 +62,7 @@ use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, pr
 use routing::command::Command;
 use routing::contacts::ContactUpdate;
 use routing::event::EntryKind;
+use routing::files::ORIGINAL_EMAIL;
 use routing::ids::{Channel, ConversationId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
 use routing::settings::Classification;
@@ -84,7 +87,7 @@ fn truncate(text: &str, most: usize) -> &str {
 ///
 /// # Errors
 /// Returns an error if the message was rejected or the outcome is unknown. The provider should redeliver the message,
-/// unless the code is `invalid_value` or `too_large`.
+/// unless the code is `invalid_value`, `too_large` or `blocked`.
 pub async fn receive(
     state: &AppState,
     tenant: TenantId,
@@ -97,6 +100,12 @@ pub async fn receive(
     let sender = Sender::of(state, tenant, &channel, &message).await?;
     let customer = sender.customer.clone();
     let identity = Identity::for_customer(tenant, customer.clone());
+    let origin = blocklist::Sender {
+        customer: Some(&customer),
+        channel_address: Some(&address),
+        ip: None,
+    };
+    state.check_sender(tenant, origin).await?;
     let mut attributes = message.attributes.clone();
     let name = (message.name.as_deref().or(message.reply_to.as_deref())).unwrap_or(&address);
     attributes.insert(
@@ -149,6 +158,7 @@ pub async fn receive(
         classification,
         body: Text::plain(text).into(),
     };
+    let template = (!message.files.is_empty()).then(|| command.clone());
     let RequestKey { instance, number } = RequestKey::own();
     let key = Some(identity.key(instance, number));
     let receipt = commands::submit(&*state.backend, &identity, key, command).await?;
@@ -157,6 +167,7 @@ pub async fn receive(
         true => attachment_sizes(state, tenant, conversation).await?,
         false => Vec::new(),
     };
+    let mut refused = Vec::new();
     for (name, content) in message.files {
         // Each stored file matches only one attachment, because two attachments can have the same size.
         let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
@@ -166,9 +177,37 @@ pub async fn receive(
         match files::routes::store_attachment(state, &identity, conversation, &name, content).await {
             Ok(()) => {}
             // The text is already committed. Redelivery stores the missing attachments.
+            Err(problem) if problem.retry_after_ms.is_some() || problem.status >= 500 => return Err(problem),
+            // The conversation closed during the upload, which discarded it.
+            Err(problem) if problem.code == "unknown_file" => return Err(problem),
+            Err(problem) => {
+                if name != ORIGINAL_EMAIL {
+                    let name = truncate(&name, routing::limits::NAME_MAX_BYTES);
+                    refused.push(format!("(the attachment {name} was not accepted: {})", problem.detail));
+                }
+                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "failed to store an attachment of an inbound message");
+            }
+        }
+    }
+    if let Some(mut notice) = template.filter(|_| !refused.is_empty()) {
+        // The notice is a second inbound message, so it is deduplicated and nothing is sent to a forged sender.
+        if let Command::ReceiveMessage {
+            provider,
+            thread,
+            is_opt_out,
+            body,
+            ..
+        } = &mut notice
+        {
+            *provider = provider_id(account, &format!("{} refused attachments", message.id));
+            (*thread, *is_opt_out) = (Some(conversation), false);
+            *body = Text::plain(truncate(&refused.join("\n"), BODY_MAX_BYTES)).into();
+        }
+        match state.submit(&identity, RequestKey::own(), notice).await {
+            Ok(_) => {}
             Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
             Err(problem) => {
-                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "failed to store an attachment of an inbound message");
+                tracing::warn!(%tenant, account, %conversation, why = problem.detail, "failed to record a refused attachment");
             }
         }
     }
@@ -234,7 +273,7 @@ pub(crate) async fn record_delivery_status(
 /// Returns whether an inbound message is itself invalid, so that redelivery cannot succeed. Configuration errors are
 /// not permanent, because an administrator can fix them before the next attempt.
 pub(crate) fn is_permanent_error(problem: &Problem) -> bool {
-    matches!(problem.code, "invalid_value" | "too_large")
+    matches!(problem.code, "invalid_value" | "too_large" | "blocked")
 }
 
 /// Returns whether a message is an opt-out keyword such as `STOP`. For email, only the subject and the first nonblank

@@ -22,6 +22,7 @@ use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::http_provider::FILES_MAX;
 use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
 use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_status};
@@ -150,7 +151,10 @@ async fn process_payload(
                 .attributes
                 .insert(REPLY_DEADLINE.to_owned(), Attribute::Number(until_ms));
         }
-        for RemoteFile { url, name: given } in files {
+        if files.len() > FILES_MAX {
+            message.text += &format!("\n(only the first {FILES_MAX} attachments were accepted)");
+        }
+        for RemoteFile { url, name: given } in files.into_iter().take(FILES_MAX) {
             match active.channel.download(&url).await {
                 Ok(content) => {
                     let given = given.unwrap_or_else(|| called(&url, &message.id, &content));

@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use engine::http::action::ActionRequest;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::TokenClaims;
+use engine::service::abuse;
 use engine::service::availability::{Availability, prospect};
+use engine::service::blocklist::Sender;
 use engine::service::reads::load_secrets;
 use engine::service::receipt::ReceiptBody;
 use engine::{AppState, Reply};
@@ -25,15 +26,15 @@ use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_
 use routing::command::Command;
 use routing::features::PushSubscription;
 use routing::ids::{CustomerId, TenantId};
+use runtime::budgets::Budget;
 use runtime::cache::ResourceCache;
-use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::{registry, web_push};
+use crate::{challenge, registry, web_push};
 
 /// The lifetime of a visitor token, in seconds.
 const TOKEN_TTL_S: u64 = 3_600;
@@ -44,6 +45,7 @@ const RENEWAL_WINDOW_S: u64 = 30 * 24 * 3_600;
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, issue_visitor_token))
+        .routes(routes!(issue_challenge))
         .routes(routes!(set_push_subscription))
 }
 
@@ -77,6 +79,10 @@ pub struct VisitorTokenRequest {
     /// The visitor's previous token. If it is valid or expired less than 30 days ago, the new token has the same
     /// customer ID. Otherwise a new customer ID is generated.
     pub token: Option<String>,
+    /// The solution of a challenge, as a Base64-encoded ALTCHA payload. A new visitor needs one if the widget has
+    /// `challenge` enabled.
+    #[schema(max_length = 4096)]
+    pub challenge: Option<String>,
 }
 
 /// A token issued to an anonymous widget visitor.
@@ -97,6 +103,8 @@ fn unknown(name: &str) -> Problem {
 }
 
 async fn find(state: &AppState, tenant: TenantId, name: String) -> Result<Arc<WidgetResponse>, Problem> {
+    // Not charged to the tenant, because every page view of its website comes here.
+    abuse::charge_address(None, Budget::Requests)?;
     state
         .extension::<WidgetCache>()
         .get_or_load((tenant, name.clone()), load(state, tenant, &name))
@@ -185,7 +193,8 @@ pub async fn get(
 ///
 /// # Errors
 /// Returns 404 `unknown_widget` if the tenant or widget does not exist, 403 `origin_not_allowed` if the origin is not
-/// in the widget's `origins`, and 429 `rate_limited` if the client's IP address requests too many tokens.
+/// in the widget's `origins`, 403 `blocked` if the visitor or address is on the block list, 403 `challenge_required` or
+/// `challenge_failed` if a valid solution is missing, and 429 `rate_limited` if too many tokens were requested.
 #[utoipa::path(
     post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = VisitorTokenRequest,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
@@ -195,21 +204,35 @@ pub async fn get(
 pub async fn issue_visitor_token(
     State(state): State<AppState>,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
-    comes_from: Option<Extension<ClientAddress>>,
+    ClientAddress(address): ClientAddress,
     headers: HeaderMap,
-    JsonBody(VisitorTokenRequest { token }): JsonBody<VisitorTokenRequest>,
+    JsonBody(request): JsonBody<VisitorTokenRequest>,
 ) -> Reply<VisitorToken> {
-    let origin = allowed_origin(&headers, &find(&state, tenant, name).await?.widget)?;
-    check_rate_limit(&state, tenant, comes_from)?;
-    let key = state
-        .signing_key(tenant, protocol::token::visitor_key_id(tenant))
-        .await?;
-    let known = token.and_then(|token| previous_visitor(&token, &key));
-    let known = match known {
-        Some(known) if is_linked(&state, tenant, &known).await? => None,
-        known => known,
+    let found = find(&state, tenant, name.clone()).await?;
+    let origin = allowed_origin(&headers, &found.widget)?;
+    let key = state.signing_key(tenant, protocol::token::visitor_key_id(tenant)).await?;
+    let known = request.token.and_then(|token| previous_visitor(&token, &key));
+    let known = known.map(CustomerId);
+    let sender = Sender {
+        customer: known.as_ref(),
+        channel_address: None,
+        ip: Some(address),
     };
-    let subject = known.unwrap_or_else(|| CustomerId::visitor(rand::random()).0);
+    state.check_sender(tenant, sender).await?;
+    let CustomerId(subject) = match known {
+        Some(visitor) if !is_linked(&state, tenant, &visitor.0).await? => visitor,
+        _ if found.widget.challenge => {
+            // Verified first, so that requests without a solution cannot exhaust the tenant's budget.
+            let visitor = challenge::verify(challenge::secret(&key, &name), request.challenge.as_deref())?;
+            abuse::charge_address(Some(tenant), Budget::Tokens)?;
+            challenge::redeem(&state, tenant, &visitor).await?;
+            visitor
+        }
+        _ => {
+            abuse::charge_address(Some(tenant), Budget::Tokens)?;
+            CustomerId::visitor(rand::random())
+        }
+    };
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {
@@ -230,27 +253,41 @@ pub async fn issue_visitor_token(
     }))
 }
 
-/// Rate-limits visitor token requests by IP address. Each address gets the allowance of one customer, so creating new
-/// visitors cannot bypass the limit.
-fn check_rate_limit(
-    state: &AppState,
-    tenant: TenantId,
-    comes_from: Option<Extension<ClientAddress>>,
-) -> Result<(), Problem> {
-    let Some(Extension(ClientAddress(address))) = comes_from else {
-        return Ok(());
-    };
-    let visitors = Identity::for_customer(tenant, CustomerId(format!("visitors of {address}")));
-    let allowance = state.rates.of(&visitors);
-    allowance.take(tokio::time::Instant::now()).map_err(|retry_after_ms| {
-        metrics::rate_limited("requests");
-        let detail = "too many visitor token requests from this IP address: try again later";
-        let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail);
-        Problem {
-            retry_after_ms: Some(retry_after_ms),
-            ..problem
-        }
-    })
+/// A proof-of-work challenge in the ALTCHA v2 format.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct WidgetChallenge {
+    /// The parameters of the key derivation. Return them unchanged with the solution.
+    #[schema(value_type = Object)]
+    pub parameters: altcha::ChallengeParameters,
+    /// The signature of the parameters.
+    pub signature: String,
+}
+
+/// Issues a proof-of-work challenge for a new widget visitor.
+///
+/// The solution can be exchanged for one visitor token within ten minutes.
+///
+/// # Errors
+/// Returns 404 `unknown_widget` if the tenant or widget does not exist, and 403 `origin_not_allowed` if the origin is
+/// not in the widget's `origins`.
+#[utoipa::path(
+    get, path = "/v1/widgets/{tenant}/{widget}/challenge", tag = "widget", security(()),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
+    responses((status = 200, body = WidgetChallenge)),
+    extensions(("x-permission" = json!("public")))
+)]
+pub async fn issue_challenge(
+    State(state): State<AppState>,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    headers: HeaderMap,
+) -> Reply<WidgetChallenge> {
+    allowed_origin(&headers, &find(&state, tenant, name.clone()).await?.widget)?;
+    let key = state.signing_key(tenant, protocol::token::visitor_key_id(tenant)).await?;
+    let created = challenge::create(challenge::secret(&key, &name), challenge::COST)?;
+    Ok(axum::Json(WidgetChallenge {
+        parameters: created.parameters,
+        signature: created.signature.ok_or_else(Problem::internal)?,
+    }))
 }
 
 /// Returns whether a visitor was merged into another contact. Renewing their token would let whoever uses the browser

@@ -9,6 +9,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::{Caller, check_rate_limit};
 use engine::http::input::{JsonBody, PathParams};
+use engine::service::abuse;
 use engine::service::reads::lifecycle_entries;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -20,6 +21,7 @@ use routing::command::Command;
 use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::ConversationView;
 use routing::ids::ConversationId;
+use runtime::budgets::Budget;
 use runtime::clock;
 use runtime::limits::SURVEY_OPEN_MS;
 use runtime::problem::Problem;
@@ -150,10 +152,12 @@ pub async fn answer(
     let (ticket, survey, view) = resolve_token(&state, &ticket).await?;
     let customer = Identity::for_customer(ticket.tenant, view.customer.clone());
     check_rate_limit(&state, &customer)?;
+    state.admit(&customer).await?;
     record(&state, &customer, &view, to_feedback(ticket.survey, &survey, answers)?).await
 }
 
 async fn resolve_token(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, ConversationView), Problem> {
+    abuse::charge_address(None, Budget::Requests)?;
     let ticket = SurveyToken::verified(state, ticket).await?;
     let survey = state
         .resource(ticket.tenant, &ticket.survey)

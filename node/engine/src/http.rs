@@ -3,6 +3,7 @@
 pub mod action;
 pub mod api_key;
 pub mod caller;
+pub mod client;
 pub mod client_address;
 pub mod input;
 pub mod session_cookie;

@@ -1,10 +1,12 @@
 //! The service layer: authentication, authorization and commands, shared by REST, WebSocket and background workers.
 
 mod accounts;
+pub mod abuse;
 pub mod addresses;
 pub mod auth;
 pub mod availability;
 pub mod backend;
+pub mod blocklist;
 pub mod classify;
 pub mod commands;
 pub mod credentials;
@@ -37,7 +39,9 @@ use runtime::problem::Problem;
 use runtime::quotas::{QuotaEnforcer, Quotas};
 use runtime::rate_limit::RateLimiter;
 
+use self::abuse::Client;
 use self::backend::{Authenticator, Backend};
+use self::blocklist::{Blocklists, Sender};
 use self::classify::classify;
 use self::commands::{CommandRequest, Start};
 use self::receipt::ReceiptBody;
@@ -65,6 +69,8 @@ pub struct AppState {
     pub quotas: QuotaEnforcer,
     /// The budgets of anonymous visitors, shared with the WebSocket gateway.
     pub budgets: Budgets,
+    /// The cache of the tenants' block lists.
+    pub blocklists: Blocklists,
     /// The evaluator of routing rules. All tenants share it and its cache of compiled rules.
     pub classifier: Arc<Classifier>,
     /// The only client for addresses that a tenant or an anonymous user supplies.
@@ -111,6 +117,43 @@ impl AppState {
     pub fn extension<T: Send + Sync + 'static>(&self) -> &T {
         let found = self.extensions.get();
         found.unwrap_or_else(|| panic!("no feature installs {}", std::any::type_name::<T>()))
+    }
+
+    /// Admits an authenticated request. It charges an anonymous visitor's budget, and checks a customer against the
+    /// block list. Staff are always admitted.
+    ///
+    /// # Errors
+    /// Returns `rate_limited` (429) or `blocked` (403). Also fails if the block list cannot be loaded.
+    pub async fn admit(&self, identity: &Identity) -> Result<(), Problem> {
+        if let Some(client) = Client::current() {
+            client.authenticate(identity)?;
+        }
+        self.check_customer(identity).await
+    }
+
+    /// Checks a customer and the current client's address against the block list. Staff always pass.
+    ///
+    /// # Errors
+    /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
+    pub async fn check_customer(&self, identity: &Identity) -> Result<(), Problem> {
+        let Some(customer) = identity.customer() else {
+            return Ok(());
+        };
+        let sender = Sender {
+            customer: Some(customer),
+            channel_address: None,
+            ip: Client::current().map(|client| client.address()),
+        };
+        self.check_sender(identity.tenant, sender).await
+    }
+
+    /// Checks that `sender` is not on the tenant's block list.
+    ///
+    /// # Errors
+    /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
+    pub async fn check_sender(&self, tenant: TenantId, sender: Sender<'_>) -> Result<(), Problem> {
+        // Boxed to keep the queries of a cache miss out of every handler's future.
+        Box::pin(self.blocklists.check(&*self.backend, tenant, sender)).await
     }
 
     /// Runs a query on a tenant's state and returns its output.

@@ -252,8 +252,8 @@ pub async fn create_upload(
 /// # Errors
 ///
 /// Returns `too_large` if `content` is empty or exceeds 10 MiB, `file_infected` if the virus scanner detects malware,
-/// or `scanner_unavailable` if the file cannot be scanned. Also fails if the cluster rejects the file or is
-/// unavailable.
+/// `scanner_unavailable` if the file cannot be scanned, or `file_store_unavailable` if the tenant has no room for it.
+/// Also fails if the cluster rejects the file or is unavailable.
 pub async fn store_attachment(
     state: &AppState,
     identity: &Identity,
@@ -275,9 +275,18 @@ pub async fn store_attachment(
         name: truncate_name(name),
         bytes,
     };
-    let _ = state.submit(identity, RequestKey::own(), command).await?;
-    append_body(state, identity, (file, bytes, 0), Body::from(content)).await?;
-    let sent = finish(state, identity, file).await;
+    let begun = state.submit(identity, RequestKey::own(), command).await;
+    // The file's own size was checked above, so these errors mean that the tenant has no room for it.
+    let _ = begun.map_err(|problem| match problem.code {
+        "too_large" | "too_many_uploads" | "quota_exceeded" => {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", problem.detail)
+        }
+        _ => problem,
+    })?;
+    let sent = match append_body(state, identity, (file, bytes, 0), Body::from(content)).await {
+        Ok(_) => finish(state, identity, file).await,
+        Err(problem) => Err(problem),
+    };
     if sent.is_err() {
         abort_upload(state, identity, file).await;
     }

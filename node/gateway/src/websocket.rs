@@ -32,8 +32,11 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use engine::http::client_address::ClientAddress;
+use engine::service::abuse::Client;
 use protocol::frames::{SUBPROTOCOL, TOKEN_PROTOCOL_PREFIX};
 use protocol::limits::FRAME_MAX_BYTES;
+use runtime::budgets::Budgets;
 use runtime::config::NodeConfig;
 use runtime::problem::Problem;
 use runtime::rate_limit::RateLimiter;
@@ -53,6 +56,8 @@ pub struct GatewaySettings {
     pub connections_per_principal: u64,
     /// The per-principal rate limiter for incoming frames. The REST API applies the same limits.
     pub rates: RateLimiter,
+    /// The budgets of anonymous visitors. The REST API charges the same ones.
+    pub budgets: Budgets,
     /// The time that a client has to send a `hello` frame and authenticate.
     pub handshake: Duration,
     /// How long a client may be silent before it is disconnected. The server sends pings during this time.
@@ -70,6 +75,7 @@ impl From<&NodeConfig> for GatewaySettings {
             allowed_origins: config.auth.browser_origins(),
             connections_per_principal: limits.connections_per_principal,
             rates: RateLimiter::new(limits.rate_per_principal, limits.burst_per_principal),
+            budgets: Budgets::new(config),
             handshake: Duration::from_millis(limits.handshake_timeout_ms),
             idle: Duration::from_millis(limits.idle_timeout_ms),
             write: Duration::from_millis(limits.write_timeout_ms),
@@ -84,6 +90,7 @@ impl Default for GatewaySettings {
             allowed_origins: Vec::new(),
             connections_per_principal: 64,
             rates: RateLimiter::new(100, 200),
+            budgets: Budgets::default(),
             handshake: Duration::from_secs(5),
             idle: Duration::from_secs(60),
             write: Duration::from_secs(10),
@@ -129,6 +136,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
         origin.unwrap_or_default().to_owned()
     });
     let place = gateway.admission.place(parts.extensions.remove::<ClientInfo>());
+    let client = Client::new(gateway.settings.budgets.clone(), ClientAddress::of(&parts.extensions).0);
     let token = token_of(&parts.headers);
     let shutdown = ShutdownSignal::new(parts.extensions.get());
     match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
@@ -141,7 +149,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
             // Slightly oversized frames are read so that `socket` can answer them with an error.
             .max_message_size(2 * FRAME_MAX_BYTES)
             .max_frame_size(2 * FRAME_MAX_BYTES)
-            .on_upgrade(move |socket| socket::serve(gateway, socket, token, place, stranger, shutdown)),
+            .on_upgrade(move |socket| socket::serve(gateway, socket, token, place, stranger, shutdown, client)),
         Err(rejection) => Problem::new(rejection.status(), "websocket_expected", rejection.body_text()).into_response(),
     }
 }

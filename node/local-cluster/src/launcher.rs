@@ -255,6 +255,11 @@ impl LocalCluster {
             &self.options.more,
             &self.admin_key,
         );
+        // All test clients share a few addresses. An `[abuse]` section in `more`, or `KAIWA_ABUSE__EXEMPT`, replaces this.
+        let abuse = match more.contains("[abuse]") {
+            true => "",
+            false => "[abuse]\nexempt = [\"127.0.0.0/8\", \"::1\"]\n\n",
+        };
         format!(
             r#"# Generated for a local cluster. Run `kaiwa config default` to list all settings.
 [cluster]
@@ -283,7 +288,7 @@ allow = ["127.0.0.0/8", "::1", "{address}/24"]
 [encryption]
 keys = [{{ name = "local", key_file = {encryption_key:?} }}]
 
-[log]
+{abuse}[log]
 filter = "{log}"
 {more}
 "#,

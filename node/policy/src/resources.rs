@@ -18,6 +18,7 @@ use crate::toml_input::Item;
 
 mod article;
 mod assistant;
+mod blocklist;
 mod bot;
 mod campaign;
 mod canned_response;
@@ -41,6 +42,7 @@ mod widget;
 
 pub use article::Article;
 pub use assistant::Assistant;
+pub use blocklist::{Blocklist, BlocklistEntry};
 pub use bot::Bot;
 pub use campaign::{Campaign, CampaignMessage};
 pub use canned_response::CannedResponse;
@@ -68,7 +70,7 @@ pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 22] = [
+pub const KINDS: [Kind; 23] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -91,6 +93,7 @@ pub const KINDS: [Kind; 22] = [
     Kind::of::<Campaign>(),
     Kind::of::<Survey>(),
     Kind::of::<Widget>(),
+    Kind::of::<BlocklistEntry>(),
 ];
 
 /// The body of a named configuration resource, such as a webhook or a canned response.

@@ -164,6 +164,56 @@ pub struct LimitSettings {
     pub max_buffered_response_bytes: u64,
 }
 
+/// The limits of anonymous traffic on one resource. 0 means no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Allowance {
+    /// The limit for one visitor.
+    pub visitor: u32,
+    /// The limit for a tenant's visitors from one IPv4 address or IPv6 /64 network.
+    pub address: u32,
+    /// The limit for all visitors of a tenant.
+    pub tenant: u32,
+}
+
+/// The `[abuse]` settings, which bound what anonymous visitors can consume on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AbuseSettings {
+    /// The networks to which no budget applies.
+    pub exempt: Vec<IpNet>,
+    /// How many days ahead a visitor may schedule a conversation. 0 disables this limit.
+    pub schedule_max_days: u64,
+    /// Open WebSocket connections.
+    pub connections: Allowance,
+    /// REST requests and WebSocket frames.
+    pub requests_per_minute: Allowance,
+    /// Tokens for new visitors.
+    pub tokens_per_hour: Allowance,
+    /// Conversations started.
+    pub conversations_per_hour: Allowance,
+    /// Conversations scheduled for later.
+    pub scheduled_per_hour: Allowance,
+    /// Callback requests.
+    pub callbacks_per_hour: Allowance,
+    /// Messages and other changes to conversations.
+    pub messages_per_minute: Allowance,
+    /// KiB of message text.
+    pub message_kib_per_hour: Allowance,
+    /// KiB of conversation attributes.
+    pub attribute_kib_per_hour: Allowance,
+    /// Uploads started.
+    pub uploads_per_hour: Allowance,
+    /// KiB of uploads.
+    pub upload_kib_per_day: Allowance,
+    /// Article searches.
+    pub searches_per_minute: Allowance,
+    /// Article votes, ratings, survey responses and orders.
+    pub feedback_per_hour: Allowance,
+    /// Language model calls for first messages.
+    pub model_calls_per_hour: Allowance,
+    /// Invalid tokens and keys.
+    pub auth_failures_per_minute: Allowance,
+}
+
 /// A secret string whose `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
@@ -233,6 +283,8 @@ pub struct NodeConfig {
     pub auth: AuthSettings,
     /// The limits on client connections, request rates and buffers.
     pub limits: LimitSettings,
+    /// The budgets of anonymous visitors.
+    pub abuse: AbuseSettings,
     /// The operator's keys that protect tenants' secrets. The first one encrypts, and all of them decrypt.
     pub encryption_keys: Vec<AdminKey>,
     /// The default quotas of tenants.

@@ -108,6 +108,8 @@ impl EngineError {
                 | Rejection::UnknownResource(_) => 404,
                 Rejection::Invalid { .. } | Rejection::UnsupportedVersion(_) => 422,
                 Rejection::NotPermitted { .. } => 403,
+                Rejection::InvalidRichMessage(_) => 422,
+                Rejection::TooManyUploads => 429,
                 Rejection::TooLarge { .. } => 413,
                 _ => 409,
             },

@@ -536,6 +536,16 @@ pub fn rate_limited(limit: &'static str) {
     counter!("kaiwa_rate_limited_total", "limit" => limit).increment(1);
 }
 
+/// Counts a request of an anonymous visitor that was refused because the named budget is exhausted in `scope`.
+pub fn budget_exhausted(budget: &'static str, scope: &'static str) {
+    counter!("kaiwa_budget_refusals_total", "budget" => budget, "scope" => scope).increment(1);
+}
+
+/// Counts a request, message or call that a block list refused. `by` is the kind of value that matched.
+pub fn blocked(by: &'static str) {
+    counter!("kaiwa_blocked_total", "by" => by).increment(1);
+}
+
 /// Counts a WebSocket frame or HTTP request that was rejected before it reached command processing, by reason.
 pub fn frame_rejected(reason: &'static str) {
     counter!("kaiwa_frames_rejected_total", "reason" => reason).increment(1);

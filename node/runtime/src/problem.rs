@@ -7,6 +7,7 @@ use cluster::error::{InitError, MembershipError};
 use policy::schema_reader::ValidationError;
 use protocol::access::Denied;
 use protocol::frames::{ErrorFrame, ServerFrame};
+use routing::rejection::Rejection;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -56,6 +57,10 @@ pub struct FieldProblem {
     /// A human-readable description of why the field is invalid.
     pub detail: String,
 }
+
+/// The code of an error response, which is kept in its extensions for middleware.
+#[derive(Clone, Copy, Debug)]
+pub struct ErrorCode(pub &'static str);
 
 /// The default retry delay for 429 and 503 responses.
 const RETRY_AFTER_MS: u64 = 1_000;
@@ -140,6 +145,7 @@ impl From<EngineError> for Problem {
             EngineError::Overloaded { retry_after_ms } | EngineError::RequestQuotaExceeded { retry_after_ms } => {
                 Some(retry_after_ms.max(10))
             }
+            EngineError::Rejected(Rejection::TooManyUploads) => Some(RETRY_AFTER_MS),
             EngineError::NoLeader => Some(100),
             EngineError::OutcomeUnknown => Some(50),
             EngineError::Stopping => Some(500),
@@ -180,6 +186,7 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, axum::Json(&self)).into_response();
+        response.extensions_mut().insert(ErrorCode(self.code));
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));

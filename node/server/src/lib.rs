@@ -309,7 +309,8 @@ fn routers(
 ) -> (AppState, Router, Router) {
     let settings = GatewaySettings::from(config);
     let state = AppState {
-        budgets: runtime::budgets::Budgets::new(&config.node.trusted_proxies),
+        budgets: settings.budgets.clone(),
+        blocklists: Default::default(),
         backend: Arc::new(engine.clone()),
         authority: Arc::new(NodeAuthenticator {
             verifier: Verifier::new(&config.auth),

@@ -1,5 +1,6 @@
 //! API tests that run the routes of all features against an in-memory backend.
 
+mod abuse;
 mod access_matrix;
 mod admin;
 mod api_keys;

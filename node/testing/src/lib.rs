@@ -130,6 +130,13 @@ pub fn agent(name: &str) -> String {
     token(OWN_TENANT, Role::Agent, name)
 }
 
+/// Returns the default budgets. Loopback is exempt, so they apply only to requests with a `ClientAddress` extension.
+fn default_budgets() -> runtime::budgets::Budgets {
+    let text = "[node]\nid = 1\ndata_dir = '/d'\n[tls]\ninsecure_plaintext = true\n[abuse]\nexempt = ['127.0.0.0/8']\n";
+    let config = runtime::config::NodeConfig::parse("test", text, Vec::new()).unwrap();
+    runtime::budgets::Budgets::new(&config)
+}
+
 /// Returns a token for the supervisor `sue` in [`OWN_TENANT`].
 pub fn supervisor() -> String {
     token(OWN_TENANT, Role::Supervisor, "sue")
@@ -619,7 +626,8 @@ impl TestNode {
             public_url: PUBLIC_URL.into(),
             rates: RateLimiter::new(1_000, 10_000),
             quotas: runtime::quotas::QuotaEnforcer::default(),
-            budgets: runtime::budgets::Budgets::new(&[]),
+            budgets: default_budgets(),
+            blocklists: Default::default(),
             classifier: Arc::default(),
             egress: runtime::egress::Egress::allowing_loopback(),
             extensions: Arc::new(extensions),

@@ -9,6 +9,7 @@
 pub(crate) mod recording;
 
 use engine::service::addresses::{generated_customer_id, unverified_contact};
+use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
@@ -247,11 +248,19 @@ impl AuthenticatedLine {
 
     async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
         let number = self.number(&report.from);
+        // Checked before the lookup below, which would create a contact for a blocked number.
+        let mut sender = Sender {
+            channel_address: number.as_deref(),
+            ..Sender::default()
+        };
+        self.state.check_sender(self.tenant, sender).await?;
         let customer = match &number {
             Some(number) => self.customer(number).await?,
             // Each anonymous call gets its own customer, because such callers are unrelated.
             None => generated_customer_id(CHANNEL, &format!("anonymous-{}", report.call)),
         };
+        sender.customer = Some(&customer);
+        self.state.check_sender(self.tenant, sender).await?;
         let identity = self.identity(&report.call);
         let mut start = Start::new(
             &identity,

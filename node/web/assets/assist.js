@@ -132,7 +132,8 @@ export class Assist {
 
 function originalOf(body) {
   try {
-    return body?.media_type?.endsWith("+json") && JSON.parse(body.text).original;
+    const original = body?.media_type?.endsWith("+json") && JSON.parse(body.text).original;
+    return typeof original === "string" && original;
   } catch {
     return undefined;
   }

@@ -70,7 +70,17 @@ export class Entries {
     return make("li", { className: "entry event" }, say.sent_from(address), badge(say, verification), ...replyTo);
   }
 
+  /** An entry that cannot be rendered is shown as text, so that it does not affect the others. */
   make(entry, known = {}) {
+    try {
+      return this.render(entry, known);
+    } catch (error) {
+      console.error(error);
+      return make("li", { className: "entry" }, entry.content?.body?.text ?? entry.content?.kind ?? "", element("small", "", clock(entry.at_ms, this.say.code)));
+    }
+  }
+
+  render(entry, known) {
     const { say, names } = this;
     const { at_ms, content } = entry;
     const { kind, body } = content;

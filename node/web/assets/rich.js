@@ -5,7 +5,7 @@ export function partsOf({ text, media_type }) {
   if (media_type !== RICH) return { text };
   try {
     const said = JSON.parse(text);
-    const list = (name) => (Array.isArray(said[name]) ? said[name] : []);
+    const list = (name) => (Array.isArray(said[name]) ? said[name].filter(Boolean) : []);
     return { text: [said.text, said.place].filter(Boolean).join("\n"), choices: list("choices").map(String), cards: list("cards"), form: list("form") };
   } catch {
     return { text };
@@ -16,9 +16,13 @@ export function partsOf({ text, media_type }) {
 export const rich = ({ text, choices, place, sticker, original }) =>
   (choices.length || place || sticker || original ? { text: JSON.stringify({ text, choices, place, sticker, original }), media_type: RICH } : { text });
 
-/** The same in one text, for lists and for whoever only reads. */
+/** The same as one text. */
 export function plain(body) {
-  const { text, choices = [], cards = [], form = [] } = partsOf(body);
-  const more = [...choices, ...cards.map(({ title }) => title), ...form.map(({ label, name }) => `${label ?? name} …`)];
-  return more.length ? `${text}\n${more.map((one) => `▸ ${one}`).join("\n")}` : text;
+  try {
+    const { text, choices = [], cards = [], form = [] } = partsOf(body);
+    const more = [...choices, ...cards.map(({ title }) => title), ...form.map(({ label, name }) => `${label ?? name} …`)];
+    return more.length ? `${text}\n${more.map((one) => `▸ ${one}`).join("\n")}` : text;
+  } catch {
+    return body.text;
+  }
 }

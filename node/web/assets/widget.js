@@ -190,10 +190,11 @@ export class Widget {
 
   // ---- the chat
 
-  async visit(token) {
+  async visit(token, challenge) {
     const headers = { "content-type": "application/json" };
-    const answer = await fetch(this.path, { method: "POST", headers, body: JSON.stringify(token ? { token } : {}) });
+    const answer = await fetch(this.path, { method: "POST", headers, body: JSON.stringify({ token: token || undefined, challenge }) });
     const given = await answer.json();
+    if (given.code === "challenge_required") return this.visit(token, await (await import("./challenge.js")).solve(this.path));
     if (!answer.ok) throw new Error(given.detail);
     return given.token;
   }

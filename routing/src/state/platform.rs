@@ -13,3 +13,4 @@ pub(super) mod mentions;
 pub(super) mod outbound;
 pub(super) mod outbox;
 pub(super) mod resources;
+pub(super) mod upload_limits;

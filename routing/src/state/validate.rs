@@ -145,7 +145,8 @@ pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
 
 pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
     name("media type", &body.media_type)?;
-    at_most("message size in bytes", body.text.len(), limits::BODY_MAX_BYTES)
+    at_most("message size in bytes", body.text.len(), limits::BODY_MAX_BYTES)?;
+    crate::rich::validate(&body.media_type, &body.text).map_err(Rejection::InvalidRichMessage)
 }
 
 /// Checks the limits on the number and size of a conversation's attributes, regardless of their source.

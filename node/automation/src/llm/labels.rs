@@ -48,7 +48,7 @@ impl LlmClient<'_> {
         text: Vec<String>,
         wanted: &[LabelSpec<'w>],
     ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
-        self.check_customer_limit(customer)?;
+        self.check_customer_limit(customer).await?;
         let lines: Vec<_> = wanted
             .iter()
             .map(|(name, what, values)| format!("\"{name}\": {what}. One of: {}.", values.join(", ")))

@@ -272,7 +272,7 @@ impl LlmClient<'_> {
         if !self.settings.summaries || entries.iter().filter_map(message_text).count() < 2 {
             return Ok(());
         }
-        self.check_customer_limit(&view.customer)?;
+        self.check_customer_limit(&view.customer).await?;
         let task = "Summarize this support conversation for the next agent in at most three sentences: what the customer wants, what was done, and what is still open.";
         let mut text = transcript(entries, TEXT_MAX_BYTES - REQUEST.len());
         text.push(REQUEST.to_owned());

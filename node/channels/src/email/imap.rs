@@ -129,7 +129,8 @@ async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> a
         let flags = match ingest(state, one, (&to, &sender), mail).await {
             IngestResult::Accepted => "+FLAGS.SILENT (\\Seen)",
             // Flag the email so that an administrator can find it in the mailbox.
-            IngestResult::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
+            IngestResult::Rejected(_) | IngestResult::Blocked => "+FLAGS.SILENT (\\Seen \\Flagged)",
+            IngestResult::NoStorage => bail!("failed to store the attachments of an inbound email"),
             IngestResult::Retry(why) => bail!("failed to store an inbound email: {why}"),
         };
         let marked = session.uid_store(number.to_string(), flags).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use engine::AppState;
 use engine::executor::list_resources;
+use engine::service::blocklist::Sender;
 use policy::resources::{ChannelAccount, EmailService, Resource};
 use routing::channels::{DeliveryStatus, SentMessage};
 use routing::ids::TenantId;
@@ -116,6 +117,10 @@ pub(crate) enum IngestResult {
     Rejected(String),
     /// Processing failed temporarily for the given reason, and the email must be redelivered.
     Retry(String),
+    /// The attachments cannot be stored at the moment, and the email must be redelivered.
+    NoStorage,
+    /// The sender is on the tenant's block list.
+    Blocked,
 }
 
 /// Parses a raw email and commits it as a message or a bounce. `address` and `sender` are the envelope's recipient and
@@ -139,8 +144,18 @@ pub(crate) async fn ingest(
             if server.is_some_and(|server| is_authenticated(mail, server, &came.from)) {
                 came.source = VerificationSource::EmailAuthentication;
             }
-            let taken = receive(state, *tenant, (account, channel), *came).await;
-            taken.map(drop)
+            // `receive` checks only the `From` address.
+            let taken = async {
+                for address in [Some(sender), came.reply_to.as_deref()] {
+                    let sender = Sender {
+                        channel_address: address,
+                        ..Sender::default()
+                    };
+                    state.check_sender(*tenant, sender).await?;
+                }
+                receive(state, *tenant, (account, channel), *came).await
+            };
+            taken.await.map(drop)
         }
         Some(ParsedEmail::Bounce(conversation, seq, why)) => {
             let sent = SentMessage::Entry { conversation, seq };
@@ -160,6 +175,11 @@ pub(crate) async fn ingest(
     metrics::channel_received(said.is_ok());
     match said {
         Ok(()) => IngestResult::Accepted,
+        Err(problem) if problem.code == "blocked" => IngestResult::Blocked,
+        Err(problem) if matches!(problem.code, "file_store_unavailable" | "disk_full") => {
+            tracing::warn!(%tenant, account, why = problem.detail, "no storage for an inbound email; it will be redelivered");
+            IngestResult::NoStorage
+        }
         Err(problem) => {
             let why = problem.detail.to_string();
             // Redelivery would fail in the same way.

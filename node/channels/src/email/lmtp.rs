@@ -164,6 +164,8 @@ impl LmtpSession {
         match ingest(&self.state, mailbox, (address, sender), mail).await {
             IngestResult::Accepted => "250 2.0.0 message accepted".to_owned(),
             IngestResult::Rejected(why) => format!("554 5.6.0 message rejected: {}", one_line(&why)),
+            IngestResult::Blocked => "550 5.7.1 the sender is blocked".to_owned(),
+            IngestResult::NoStorage => "452 4.3.1 insufficient storage; try again later".to_owned(),
             IngestResult::Retry(why) => format!("451 4.3.0 temporary failure: {}", one_line(&why)),
         }
     }

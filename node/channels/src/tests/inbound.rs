@@ -176,3 +176,56 @@ async fn an_agent_takes_every_channel_unless_channels_are_listed() {
         assert_eq!(got.status == 201, number < routing::limits::CHANNELS_MAX, "{got:?}");
     }
 }
+
+/// Delivers an email with one attachment, whose content is `content`.
+async fn deliver(rig: &TestNode, from: &str, id: u32, content: &str) -> IngestResult {
+    let to = TenantMailbox {
+        tenant: OWN_TENANT,
+        account: "mailbox".to_owned(),
+        channel: "email".to_owned(),
+        settings: serde_json::from_value(mailbox()).unwrap(),
+    };
+    let mail = format!(
+        "From: {from}\r\nMessage-ID: <{id}@home.example>\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n\
+         --b\r\nContent-Type: text/plain\r\n\r\nSee the file.\r\n--b\r\nContent-Type: application/pdf\r\n\
+         Content-Disposition: attachment; filename=bill.pdf\r\n\r\n{content}\r\n--b--\r\n"
+    );
+    ingest(&rig.state, &to, (&to.settings.address, from), mail.as_bytes()).await
+}
+
+#[tokio::test]
+async fn email_from_a_blocked_domain_is_refused() {
+    let rig = with_accounts().await;
+    put(&rig, "resources/blocklist/spam", json!({"email": "spam.example"})).await;
+    let result = deliver(&rig, "ken@mail.spam.example", 1, "a bill").await;
+    assert!(matches!(result, IngestResult::Blocked));
+    assert_eq!(waiting(&rig).await, 0);
+}
+
+#[tokio::test]
+async fn attachments_are_never_dropped_silently() {
+    use routing::command::{Command, Principal};
+    use routing::ids::{CustomerId, FileId};
+    use routing::limits::{FILE_MAX_BYTES, UPLOADS_PER_UPLOADER_MAX};
+
+    let (rig, from) = (with_accounts().await, "ken@home.example");
+    let oversized = "x".repeat(FILE_MAX_BYTES as usize + 1);
+    assert!(matches!(deliver(&rig, from, 1, &oversized).await, IngestResult::Accepted));
+    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
+    let field = |name: &str| page["conversations"][0][name].as_str().unwrap().to_owned();
+    let entries = format!("/v1/conversations/{}/entries", field("conversation"));
+    let entries = rig.get(&entries, &supervisor()).await.ok().to_string();
+    assert!(entries.contains("bill.pdf was not accepted"), "{entries}");
+
+    for number in 1..=UPLOADS_PER_UPLOADER_MAX {
+        let begin = Command::BeginFile {
+            file: FileId(number as u128),
+            conversation: field("conversation").parse().unwrap(),
+            by: Principal::Customer(CustomerId(field("customer"))),
+            name: "file".to_owned(),
+            bytes: 1,
+        };
+        rig.run(OWN_TENANT, begin);
+    }
+    assert!(matches!(deliver(&rig, from, 2, "a bill").await, IngestResult::NoStorage));
+}

@@ -54,3 +54,29 @@ async fn widget_checks_origin_and_recognizes_returning_visitors() {
     assert_eq!(who(&first).await, who(&again).await);
     assert_ne!(who(&first).await, who(&other).await);
 }
+
+#[tokio::test]
+async fn a_challenge_pays_for_one_new_visitor() {
+    use base64::Engine;
+
+    let rig = crate::tests::rig().await;
+    let widget = json!({ "origins": [SHOP], "challenge": true });
+    rig.resource("widget", "shop", widget).await.ok();
+    let visit = async |body| ask(&rig, "POST", "shop", SHOP, body).await;
+    assert_eq!(visit(json!({})).await.problem(), (403, "challenge_required"));
+    let issued = ask(&rig, "GET", "shop/challenge", SHOP, Value::Null).await.ok();
+    assert_eq!(issued["parameters"]["cost"], crate::challenge::COST);
+
+    // The real cost would be too slow to solve in an unoptimized build.
+    let key = rig.state.signing_key(OWN_TENANT, protocol::token::visitor_key_id(OWN_TENANT)).await;
+    let cheap = crate::challenge::create(crate::challenge::secret(&key.unwrap(), "shop"), 1).unwrap();
+    let solution = altcha::solve_challenge(altcha::SolveChallengeOptions::new(&cheap)).unwrap();
+    let request = |challenge: Value| {
+        let payload = json!({ "challenge": challenge, "solution": solution }).to_string();
+        json!({ "challenge": base64::engine::general_purpose::STANDARD.encode(payload) })
+    };
+    assert_eq!(visit(request(issued)).await.problem(), (403, "challenge_failed"));
+    let token = visit(request(json!(cheap))).await.ok()["token"].clone();
+    assert_eq!(visit(request(json!(cheap))).await.problem(), (403, "challenge_failed"));
+    visit(json!({ "token": token })).await.ok();
+}

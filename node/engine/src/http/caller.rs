@@ -13,6 +13,7 @@ use protocol::access::{Identity, IdentityKind, Permissions, built_in_role};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
 use routing::ids::{AgentId, CustomerId, TenantId};
+use runtime::budgets::Budget;
 use runtime::clock;
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -23,6 +24,7 @@ use super::api_key::{api_key_identity, record_use};
 use super::session_cookie;
 use crate::query;
 use crate::service::AppState;
+use crate::service::abuse;
 use crate::service::auth::{AuthError, VerifiedToken};
 use crate::service::backend::{Authenticator, Backend};
 use crate::service::credentials::{
@@ -113,7 +115,8 @@ pub async fn verify(
     bearer: &str,
 ) -> Result<Result<VerifiedToken, AuthError>, EngineError> {
     match authority.token(bearer) {
-        Err(AuthError::UnknownKey) => {
+        // A refresh costs a round trip to a quorum, so an address that keeps failing does not get one.
+        Err(AuthError::UnknownKey) if abuse::charge_address(None, Budget::AuthFailures).is_ok() => {
             backend.refresh_metadata().await?;
             Ok(authority.token(bearer))
         }
@@ -256,6 +259,7 @@ impl FromRequestParts<AppState> for Caller {
         }
         let caller = Self(authenticate(parts, state).await?);
         check_rate_limit(state, &caller.0)?;
+        state.admit(&caller.0).await?;
         parts.extensions.insert(caller.clone());
         Ok(caller)
     }

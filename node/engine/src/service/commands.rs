@@ -23,7 +23,7 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use self::on_conversation::{OnConversation, current_epoch};
-use super::redact_errors;
+use super::{abuse, redact_errors};
 use super::request_key::RequestKey;
 use super::scope::search_scope;
 use crate::executor::CommandExecutor;
@@ -337,8 +337,10 @@ pub fn submit(
     let (tenant, conversation) = (identity.tenant, redact_errors::named(&command));
     // Done outside the future, which would otherwise have to be large enough to hold the command.
     let retry = reroute::may_reopen(&command).then(|| Box::new((key.clone(), command.clone())));
-    let applied = core.command(tenant, key, command);
+    let charged = abuse::charge_command(&command).map_err(Box::new);
+    let applied = charged.map(|()| core.command(tenant, key, command));
     async move {
+        let applied = applied.map_err(|problem| *problem)?;
         let mut result = applied.await;
         if let (&Err(EngineError::Rejected(Rejection::QueueDeleted(orphan))), Some(retry)) = (&result, retry) {
             result = Box::pin(reroute::and_retry(core, tenant, orphan, *retry)).await;

@@ -1,33 +1,21 @@
 //! Plain-text forms of messages, for channels and bots that cannot show rich content.
 
 use protocol::frames::Text;
-use serde_json::Value;
-
-/// The media type of rich messages with choices, cards or forms. `node/web/README.md` describes the format.
-pub const RICH: &str = "application/vnd.kaiwa.rich+json";
+pub use routing::rich::RICH;
+use routing::rich::RichMessage;
 
 /// Returns a message's plain text and its quick-reply choices. Cards and form fields are rendered as text.
 pub fn text_and_choices(body: &Text) -> (String, Vec<String>) {
-    let said: Option<Value> = (body.media_type == RICH)
-        .then(|| serde_json::from_str(&body.text).ok())
-        .flatten();
-    let Some(said) = said else {
+    let Some(Ok(message)) = (body.media_type == RICH).then(|| RichMessage::parse(&body.text)) else {
         return (body.text.clone(), Vec::new());
     };
-    let word = |value: &Value| value.as_str().map(str::to_owned);
-    let list = |name: &str| said[name].as_array().cloned().unwrap_or_default();
-    let cards = list("cards").into_iter().map(|card| {
-        let parts = ["title", "text", "link"].map(|part| word(&card[part]));
+    let cards = message.cards.into_iter().map(|card| {
+        let parts = [card.title, card.text, card.link];
         parts.into_iter().flatten().collect::<Vec<_>>().join("\n")
     });
-    let questions = list("form")
-        .into_iter()
-        .filter_map(|field| word(&field["label"]).or_else(|| word(&field["name"])));
-    let text = word(&said["text"]).into_iter().chain(cards).chain(questions);
-    (
-        text.collect::<Vec<_>>().join("\n\n"),
-        list("choices").iter().filter_map(word).collect(),
-    )
+    let questions = message.form.into_iter().map(|field| field.label.unwrap_or(field.name));
+    let text = message.text.into_iter().chain(cards).chain(questions);
+    (text.collect::<Vec<_>>().join("\n\n"), message.choices)
 }
 
 #[cfg(test)]

@@ -41,6 +41,13 @@ pub trait GatewayBackend: CommandExecutor {
     /// Returns an error if the token is invalid or expired, or if its user has no access. If the cluster is temporarily
     /// unavailable, the error has `retry_after_ms` set.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
+    /// Checks a customer and the current client's address against the tenant's block list.
+    ///
+    /// # Errors
+    /// Returns `blocked` if an entry matches. Also fails if the block list cannot be loaded.
+    async fn check_customer(&self, _identity: &Identity) -> Result<(), Problem> {
+        Ok(())
+    }
     /// Returns the current permissions of the user of an open connection, who presented `token`. A session outlasts the
     /// token that opened the connection.
     ///

@@ -17,6 +17,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
+use engine::service::abuse::{self, Client};
 use engine::service::commands::{self, CommandRequest, Start};
 use engine::service::scope;
 use engine::subscriptions::inbox::{Inbox, Pushed};
@@ -28,6 +29,7 @@ use protocol::access::{Action, Identity, IdentityKind, Permission};
 use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text, web_chat};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
+use runtime::budgets::Budget;
 use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -117,6 +119,8 @@ pub struct PageRead {
 pub struct Connection {
     backend: Arc<dyn GatewayBackend>,
     caller: Arc<Caller>,
+    /// The client whose budgets are charged. Without one, nothing is charged.
+    pub(super) client: Option<Client>,
     instance: u64,
     pushes: Inbox,
     /// The commands and reads in flight.
@@ -152,6 +156,7 @@ impl Connection {
         let mut connection = Self {
             backend,
             caller,
+            client: None,
             instance,
             pushes,
             jobs: FuturesUnordered::new(),
@@ -199,6 +204,11 @@ impl Connection {
 
     /// Handles a frame from the client. Immediate responses are appended to `out`, and all other work starts as a job.
     pub fn frame(&mut self, ClientEnvelope { id, frame }: ClientEnvelope, out: &mut OutboundQueue) {
+        if let Some(client) = &self.client
+            && let Err(problem) = client.charge(Budget::Requests, 1)
+        {
+            return fail(id, problem, out);
+        }
         if let Err(denied) = self.caller.identity.check(frame.requirement()) {
             return fail(id, denied.into(), out);
         }
@@ -275,10 +285,17 @@ impl Connection {
             known,
         };
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
-        self.jobs.push(Box::pin(async move {
-            let result = match started {
+        let job = async move {
+            let allowed = match caller.identity.customer() {
+                Some(_) => backend.check_customer(&caller.identity).await.map_err(Box::new),
+                None => Ok(()),
+            };
+            let result = match allowed {
+                Err(problem) => Err(*problem),
+                Ok(()) => match started {
                 true => Box::pin(start(&*backend, &caller.identity, asked)).await,
                 false => commands::execute(&*backend, &caller.identity, asked).await,
+                },
             };
             JobResult::Command {
                 id,
@@ -286,7 +303,11 @@ impl Connection {
                 started,
                 result,
             }
-        }));
+        };
+        match &self.client {
+            Some(client) => self.jobs.push(Box::pin(client.clone().scope(job))),
+            None => self.jobs.push(Box::pin(job)),
+        }
     }
 
     /// Processes the result of a completed job and appends any resulting frames to `out`.
@@ -418,6 +439,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: Comma
             "use `POST /v1/conversations` for channels other than `web_chat`, or if you are limited to some queues";
         return Err(Problem::bad_request("invalid_frame", detail));
     }
+    abuse::charge(Budget::Conversations)?;
     let mut start = Start {
         message,
         callback,

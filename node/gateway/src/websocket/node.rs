@@ -145,6 +145,10 @@ impl GatewayBackend for NodeBackend {
         session_caller(&self.engine, &session).await
     }
 
+    async fn check_customer(&self, identity: &protocol::access::Identity) -> Result<(), Problem> {
+        self.state.check_customer(identity).await
+    }
+
     fn permissions_version(&self) -> u64 {
         self.engine.permissions_version()
     }

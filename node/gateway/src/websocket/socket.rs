@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
 use axum::http::StatusCode;
+use engine::service::abuse::Client;
 use engine::subscriptions::Push;
 use engine::subscriptions::inbox::Inbox;
 use futures::stream::{SplitSink, SplitStream};
@@ -13,6 +14,7 @@ use futures::{FutureExt, SinkExt, StreamExt};
 use protocol::frames::{BadFrame, ClientEnvelope, ClientFrame, ErrorFrame, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 use rand::Rng;
+use runtime::budgets::ConnectionPermit;
 use runtime::limits::PAGE_IDLE_TIMEOUT;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -84,6 +86,9 @@ type AuthenticatedClient = (Caller, String);
 
 struct Socket {
     gateway: Arc<Gateway>,
+    client: Client,
+    /// Counts the connection toward the budgets of anonymous visitors.
+    visitor_permit: Option<ConnectionPermit>,
     stranger: Option<String>,
     sink: SplitSink<WebSocket, Message>,
     stream: SplitStream<WebSocket>,
@@ -114,12 +119,15 @@ pub(super) async fn serve(
     mut place: AdmissionPermit,
     stranger: Option<String>,
     shutdown: ShutdownSignal,
+    client: Client,
 ) {
     let (sink, stream) = socket.split();
     let now = Instant::now();
     let mut socket = Socket {
         out: OutboundQueue::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
         gateway,
+        client,
+        visitor_permit: None,
         stranger,
         sink,
         stream,
@@ -144,11 +152,12 @@ pub(super) async fn serve(
                 resume,
                 Inbox::default(),
             );
+            connection.client = Some(socket.client.clone());
             // A task's allocation is as large as its largest state. A new task frees the memory of the upgrade and
             // handshake.
             tokio::spawn(async move {
                 let ending = socket.run_session(&mut connection, &caller).await;
-                drop(connection);
+                drop((connection, socket.visitor_permit.take()));
                 Box::pin(socket.end(place, role, ending)).await;
             });
         }
@@ -221,11 +230,22 @@ impl Socket {
             );
         };
         let backend = Arc::clone(&self.gateway.backend);
-        let identified = tokio::time::timeout_at(deadline, backend.identify(&token))
+        let client = self.client.clone();
+        let admission = self.client.clone().scope(async {
+            let identified = backend.identify(&token).await;
+            let caller = identified.map_err(|problem| client.charge_failure(problem.code).err().unwrap_or(problem))?;
+            client.authenticate(&caller.identity)?;
+            backend.check_customer(&caller.identity).await?;
+            Ok::<_, Problem>((caller, client.connect()?))
+        });
+        let identified = tokio::time::timeout_at(deadline, admission)
             .await
             .map_err(late)?;
         let caller = match identified {
-            Ok(caller) => caller,
+            Ok((caller, permit)) => {
+                self.visitor_permit = permit;
+                caller
+            }
             Err(problem) if problem.retry_after_ms.is_some() => {
                 return refuse(
                     self,

@@ -30,6 +30,9 @@ pub struct Widget {
     /// Whether to suggest knowledge base articles while the customer types the first message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub articles: bool,
+    /// Whether a new visitor's browser must solve a proof-of-work challenge before it gets a token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub challenge: bool,
     /// Messages that invite visitors to chat. They are shown only while an agent is available.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32)]

@@ -8,7 +8,7 @@ use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
 use policy::toml_input::{self, InputErrors, RawValue, Reader, Table};
 
-use super::{AdminKey, Draft, Secret};
+use super::{AdminKey, Allowance, Draft, Secret};
 use crate::egress::Allowlist;
 
 /// The value type of a setting. Each variant holds a function that stores the parsed value in a [`Draft`].
@@ -41,6 +41,8 @@ pub enum Kind {
     Networks(fn(&mut Draft<'_>, Vec<IpNet>)),
     /// A list of IP addresses, CIDR networks or host names. In an environment variable, they are separated by commas.
     Destinations(fn(&mut Draft<'_>, Allowlist)),
+    /// Three limits: per visitor, per address and per tenant. In an environment variable, they are separated by commas.
+    Allowance(fn(&mut Draft<'_>, Allowance)),
     /// A list of named secret keys, each with at least the given number of bytes.
     Keys(usize, fn(&mut Draft<'_>, Vec<AdminKey>)),
 }
@@ -75,6 +77,7 @@ impl Kind {
                 "a list of IP addresses, networks or host names, such as [\"10.1.0.0/16\", \"mail.internal\"]"
                     .to_owned()
             }
+            Self::Allowance(_) => "three integers, for a visitor, an address and a tenant".to_owned(),
             Self::Networks(_) => {
                 "a list of IP addresses or networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned()
             }
@@ -89,6 +92,9 @@ impl Kind {
         match self {
             Self::Integer(..) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Integer),
             Self::Flag(_) => text.trim().parse().map_or_else(|_| as_text(), RawValue::Flag),
+            Self::Allowance(_) => {
+                toml_input::parse_value(&format!("[{}]", text.trim_matches(['[', ']']))).unwrap_or_else(as_text)
+            }
             Self::Keys(..) => toml_input::parse_value(text).unwrap_or_else(as_text),
             Self::Texts(_) | Self::Peers(_) | Self::Destinations(_) | Self::Networks(_) => {
                 let texts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
@@ -127,6 +133,17 @@ impl Kind {
             (Self::Destinations(set), RawValue::List(_)) => {
                 let allowlist = texts(value).and_then(|texts| Allowlist::parse(&texts));
                 set(draft, allowlist.ok_or_else(|| self.invalid_value(value))?);
+            }
+            (Self::Allowance(set), RawValue::List(items)) => {
+                let limit = |item: &toml_input::Item| match item.value {
+                    RawValue::Integer(number) => u32::try_from(number).ok(),
+                    _ => None,
+                };
+                let limits: Option<Vec<u32>> = items.iter().map(limit).collect();
+                let Some(&[visitor, address, tenant]) = limits.as_deref() else {
+                    return Err(self.invalid_value(value));
+                };
+                set(draft, Allowance { visitor, address, tenant });
             }
             (Self::Networks(set), RawValue::List(_)) => {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());
@@ -179,6 +196,7 @@ impl Kind {
             | Self::Texts(_)
             | Self::Peers(_)
             | Self::Destinations(_)
+            | Self::Allowance(_)
             | Self::Networks(_)
             | Self::Keys(..) => {
                 return Err(refuse());

@@ -313,6 +313,14 @@ pub const METRICS: &[Metric] = &[
         "Requests, frames and connections rejected by a limit, by limit.",
     ),
     counter(
+        "kaiwa_budget_refusals_total",
+        "Requests of anonymous visitors refused by an `[abuse]` budget, by budget and scope.",
+    ),
+    counter(
+        "kaiwa_blocked_total",
+        "Requests, messages and calls refused by a block list, by the kind of value that matched.",
+    ),
+    counter(
         "kaiwa_frames_rejected_total",
         "Frames and requests rejected before they became a command, by reason.",
     ),

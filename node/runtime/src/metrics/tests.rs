@@ -58,6 +58,8 @@ fn report_everything() {
     auth_failure("expired");
     session_started("password");
     rate_limited("connections");
+    budget_exhausted("connections", "address");
+    blocked("email");
     frame_rejected("too_large");
     build_info();
     time_zones();

@@ -141,6 +141,7 @@ export const KINDS = {
   webhook: { title: t("Webhooks"), doc: "developers/webhooks.md", naming: { secrets: "secret" }, columns: stateColumn("webhooks"), beside: sending("webhooks") },
   integration: { title: t("Integrations"), doc: "administrators/integrations.md" },
   secret: { title: t("Secrets"), doc: "developers/webhooks.md", isSecret: true, fresh: () => ({ value: `whsec_${btoa(String.fromCharCode(...randomBytes(32)))}` }) },
+  blocklist: { title: t("Block list"), doc: "administrators/abuse.md", first: ["contact", "email", "phone", "network", "reason"] },
   redaction_rule: { title: t("Redaction rules") },
   retention_rule: { title: t("Retention"), doc: "administrators/privacy.md" },
 };

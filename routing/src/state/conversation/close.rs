@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::settings::WrapUp;
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
-use crate::state::platform::outbox;
+use crate::state::platform::{outbox, upload_limits};
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
 
@@ -226,6 +226,7 @@ pub(crate) fn close_immediately(
 
 fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Closed { outcome })?;
+    upload_limits::release(d, id)?;
     let row = d.conversation(id)?;
     let queue = row.queue;
     let waited_ms = unserved_wait_ms(d, row)?;

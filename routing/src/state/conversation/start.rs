@@ -79,6 +79,13 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if !d.asynchronous {
         check_customer_limits(d, &who)?;
     }
+    if !d.asynchronous
+        && who.customer.is_visitor()
+        && d.base().index.open_for_visitors >= limits::VISITOR_CONVERSATIONS_MAX
+        && let Some(queue) = who.classification.queues.first()
+    {
+        return Err(Rejection::QueueFull(*queue));
+    }
     let open = d.base().counts().open() as usize;
     if open >= limits::CONVERSATIONS_MAX {
         // Channels drop a message that is too large, but retry one that met a full queue.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::outbox::push_bounded;
+use super::upload_limits;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, Upload};
@@ -30,19 +31,7 @@ pub(crate) fn begin(
     if stored.uploads.contains_key(&file) {
         return Err(Rejection::AlreadyExists { what: file.to_string() });
     }
-    let mut all = stored.files_bytes;
-    let stale = stored.uploads.iter();
-    let stale = stale.filter(|(_, upload)| upload.at_ms + limits::UPLOAD_TTL_MS <= d.at_ms);
-    if let Some((file, upload)) = stale.min_by_key(|(id, upload)| (upload.at_ms, **id)) {
-        let (file, bytes) = (*file, upload.received);
-        all = all.saturating_sub(upload.bytes);
-        d.changes.uploads.push((file, None));
-        d.emit(Event::FileRemoved { file, bytes });
-    }
-    let uploads = stored.uploads.len() + 1 - d.changes.uploads.len();
-    validate::at_most("number of uploads in progress", uploads, limits::UPLOADS_MAX)?;
-    validate::within("total size of all files in bytes", all + bytes, limits::FILES_MAX_BYTES)?;
-    d.changes.files_bytes = Some(all + bytes);
+    upload_limits::reserve(d, conversation, by, bytes)?;
     let upload = Upload {
         conversation,
         by: by.clone(),

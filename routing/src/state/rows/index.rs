@@ -132,6 +132,8 @@ pub(crate) struct Index {
     pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
+    /// The number of open conversations of anonymous visitors.
+    pub open_for_visitors: usize,
     pub queue_names: BTreeMap<String, QueueId>,
     /// For each channel, the number of agents whose capacity settings list it.
     pub served: BTreeMap<Channel, u32>,
@@ -191,6 +193,12 @@ impl Index {
             (None, Some(row)) => _ = self.transferred.insert(row.id),
             (Some(row), None) => _ = self.transferred.remove(&row.id),
             _ => {}
+        }
+        if moved || is_another {
+            let count = |row: Option<&Conversation>| {
+                usize::from(row.is_some_and(|row| row.open() && row.customer.is_visitor()))
+            };
+            self.open_for_visitors = self.open_for_visitors + count(after) - count(before);
         }
         // Remove all old entries before inserting new ones, because an old and a new entry may be equal.
         if let Some(row) = before {

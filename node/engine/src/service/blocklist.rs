@@ -1,0 +1,87 @@
+//! Enforces the tenants' block lists. A change takes effect on every node within [`runtime::limits::CACHE_TTL`].
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use policy::resources::{Blocklist, BlocklistEntry, Resource};
+use routing::ids::{CustomerId, TenantId};
+use runtime::cache::TtlCache;
+use runtime::problem::Problem;
+use runtime::{clock, metrics};
+
+use crate::executor::{CommandExecutor, list_resources};
+use crate::query;
+
+/// What is known about the origin of a request, message or call.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sender<'a> {
+    /// The customer ID.
+    pub customer: Option<&'a CustomerId>,
+    /// The address on a channel, such as an email address or a phone number in E.164 format.
+    pub channel_address: Option<&'a str>,
+    /// The client's IP address.
+    pub ip: Option<IpAddr>,
+}
+
+/// A node's cache of block lists. Clones share it.
+#[derive(Clone, Default)]
+pub struct Blocklists {
+    lists: TtlCache<TenantId, Arc<Blocklist>>,
+    /// All customer IDs of a contact. They are loaded only for tenants that block contacts.
+    merged: TtlCache<(TenantId, CustomerId), Arc<Vec<CustomerId>>>,
+}
+
+impl Blocklists {
+    /// Checks that `sender` is not on the tenant's block list.
+    ///
+    /// # Errors
+    /// Returns `blocked` (403) if an entry matches. Also fails if the list cannot be loaded.
+    pub async fn check(&self, core: &dyn CommandExecutor, tenant: TenantId, sender: Sender<'_>) -> Result<(), Problem> {
+        let list = self.lists.get_or_load(tenant, load(core, tenant)).await?;
+        let now_ms = clock::now_ms();
+        let address = sender.channel_address;
+        if sender.ip.is_some_and(|ip| list.blocks_address(ip, now_ms)) {
+            return Err(blocked("network"));
+        }
+        if address.is_some_and(|address| list.blocks_email(address, now_ms)) {
+            return Err(blocked("email"));
+        }
+        if address.is_some_and(|address| list.blocks_phone(address, now_ms)) {
+            return Err(blocked("phone"));
+        }
+        if let Some(customer) = sender.customer.filter(|_| list.has_contacts()) {
+            let loading = customer_ids(core, tenant, customer);
+            let ids = self.merged.get_or_load((tenant, customer.clone()), loading).await?;
+            if ids.iter().any(|id| list.blocks_contact(&id.0, now_ms)) {
+                return Err(blocked("contact"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn blocked(by: &'static str) -> Problem {
+    metrics::blocked(by);
+    Problem::new(StatusCode::FORBIDDEN, "blocked", "the sender is blocked")
+}
+
+async fn load(core: &dyn CommandExecutor, tenant: TenantId) -> Result<Arc<Blocklist>, Problem> {
+    let resources = list_resources(core, tenant, BlocklistEntry::KIND).await?;
+    let bodies = resources.iter().filter_map(|resource| resource.body.as_deref());
+    let list: Result<Blocklist, _> = bodies.map(serde_json::from_str::<BlocklistEntry>).collect();
+    list.map(Arc::new).map_err(|_| Problem::internal())
+}
+
+async fn customer_ids(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    customer: &CustomerId,
+) -> Result<Arc<Vec<CustomerId>>, Problem> {
+    let mut ids = vec![customer.clone()];
+    if let Some(contact) = core.query(tenant, query::Contact(customer.clone())).await? {
+        ids.push(contact.customer);
+        ids.extend(contact.others);
+    }
+    Ok(Arc::new(ids))
+}

@@ -16,7 +16,7 @@ use engine::metadata::ClusterMetadata;
 use engine::metadata::accounts::{AccountCommand, ApiKey, TokenHash};
 use engine::service::credentials::new_api_key_secret;
 use engine::{AppState, Reply};
-use protocol::access::{Identity, IdentityKind, Permission, QueueScope};
+use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope};
 use routing::command::Principal;
 use routing::ids::{ApiKeyId, QueueId, TenantId};
 use runtime::clock;
@@ -197,7 +197,7 @@ pub async fn list_api_keys(
 /// is the key. A key that another API key creates expires no later than that key, and is revoked with it.
 ///
 /// # Errors
-/// Returns 403 `forbidden` if a scope or team exceeds the caller's own access, 409 `already_exists` if the name is
+/// Returns 403 `forbidden` if a scope exceeds the caller's own access, 409 `already_exists` if the name is
 /// taken, and 422 `invalid` if the name, a team or the expiry time is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/api-keys", tag = "tenants", request_body = CreateApiKeyRequest,
@@ -227,7 +227,7 @@ pub async fn create_api_key(
     for scope in &request.scopes {
         by.require(*scope)?;
     }
-    let teams = teams_for(&state, tenant, request.teams, parent.as_deref()).await?;
+    check_teams(&state, tenant, &request).await?;
     let latest_ms = parent.as_ref().and_then(|parent| parent.expires_at_ms);
     let expires_at_ms = request.expires_at_ms.or(latest_ms);
     if expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms || at_ms > latest_ms.unwrap_or(u64::MAX)) {
@@ -242,7 +242,7 @@ pub async fn create_api_key(
         last_four: last_four(&secret),
         previous: None,
         scopes: request.scopes.iter().map(Permission::to_string).collect(),
-        teams,
+        teams: request.teams.into_iter().collect(),
         queues: match &by.queues {
             QueueScope::All => None,
             QueueScope::Only(queues) => Some(BTreeSet::clone(queues)),
@@ -265,27 +265,22 @@ pub async fn create_api_key(
     Ok(issued(StatusCode::CREATED, &key, secret))
 }
 
-/// Validates the teams of a new key. A key that is limited by teams passes them on, so that its children shrink with it.
-async fn teams_for(
-    state: &AppState,
-    tenant: TenantId,
-    requested: Vec<String>,
-    parent: Option<&ApiKey>,
-) -> Result<BTreeSet<String>, Problem> {
-    let inherited = parent.map(|parent| parent.teams.clone()).unwrap_or_default();
-    if requested.is_empty() {
-        return Ok(inherited);
-    }
-    for (index, team) in requested.iter().enumerate() {
-        if !inherited.is_empty() && !inherited.contains(team) {
-            return Err(Problem::forbidden("an API key can pass on only its own teams"));
-        }
+/// Checks that the teams of a new key list queues, and that they can limit each of its scopes.
+async fn check_teams(state: &AppState, tenant: TenantId, request: &CreateApiKeyRequest) -> Result<(), Problem> {
+    for (index, team) in request.teams.iter().enumerate() {
         if queues_of_team(&*state.backend, tenant, team).await?.is_none() {
             let detail = "the team does not exist or lists no queues";
             return Err(Problem::invalid("invalid", format!("/teams/{index}"), detail));
         }
     }
-    Ok(requested.into_iter().collect())
+    let limitable = QueueScope::Only(Arc::default()).confine(Permissions::ALL);
+    match request.scopes.iter().find(|scope| !limitable.contains(**scope)) {
+        Some(scope) if !request.teams.is_empty() => {
+            let detail = format!("`{scope}` reaches all queues, so it cannot be limited to teams");
+            Err(Problem::invalid("invalid", "/scopes", detail))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Replaces an API key's secret.

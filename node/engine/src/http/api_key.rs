@@ -48,9 +48,11 @@ pub async fn api_key_identity(backend: &dyn Backend, verified: &VerifiedApiKey) 
         listed.retain(|queue| key.queues.as_ref().is_none_or(|inherited| inherited.contains(queue)));
         queues = Some(listed);
     }
+    let queues = queues.map_or(QueueScope::All, |queues| QueueScope::Only(Arc::new(queues)));
+    let permissions = queues.confine(scopes_of(key));
     Ok(Identity {
-        queues: queues.map_or(QueueScope::All, |queues| QueueScope::Only(Arc::new(queues))),
-        ..Identity::new(tenant, IdentityKind::ApiKey(key.name.clone()), scopes_of(key))
+        queues,
+        ..Identity::new(tenant, IdentityKind::ApiKey(key.name.clone()), permissions)
     })
 }
 

@@ -61,6 +61,9 @@ async fn a_key_sees_only_the_queues_of_its_teams() {
     let body = json!({"name": "crm", "scopes": ["conversations:read"], "teams": ["support"]});
     let key = create(&rig, body).await;
     rig.get(&conversation, secret(&key)).await.ok();
+    let feed = format!("/v1/admin/tenants/{OWN_TENANT}/feed");
+    let limited = rig.api_key_in(OWN_TENANT, &Permission::ALL, &["support"]).await;
+    assert_eq!(rig.get(&feed, &limited).await.status, 403);
     rig.resource("team", "support", json!({})).await.ok();
     assert_eq!(rig.get(&conversation, secret(&key)).await.status, 404);
 }

@@ -151,8 +151,8 @@ pub async fn answer(
 ) -> Reply<ReceiptBody> {
     let (ticket, survey, view) = resolve_token(&state, &ticket).await?;
     let customer = Identity::for_customer(ticket.tenant, view.customer.clone());
-    check_rate_limit(&state, &customer)?;
     state.admit(&customer).await?;
+    check_rate_limit(&state, &customer)?;
     record(&state, &customer, &view, to_feedback(ticket.survey, &survey, answers)?).await
 }
 

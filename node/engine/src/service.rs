@@ -1,7 +1,7 @@
 //! The service layer: authentication, authorization and commands, shared by REST, WebSocket and background workers.
 
-mod accounts;
 pub mod abuse;
+mod accounts;
 pub mod addresses;
 pub mod auth;
 pub mod availability;
@@ -233,9 +233,12 @@ impl AppState {
         let Some(per_second) = self.tenant_quotas(tenant).requests_per_second else {
             return Ok(());
         };
-        let taken = self
-            .quotas
-            .take_request(tenant, per_second, tokio::time::Instant::now());
+        let now = tokio::time::Instant::now();
+        let share = match Client::current().is_some_and(|client| client.is_visitor()) {
+            true => self.quotas.take_visitor_share(tenant, per_second, now),
+            false => Ok(()),
+        };
+        let taken = share.and_then(|()| self.quotas.take_request(tenant, per_second, now));
         taken.inspect_err(runtime::metrics::request_failed)
     }
 

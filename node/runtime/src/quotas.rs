@@ -49,13 +49,18 @@ pub struct QuotaEnforcer {
     defaults: Quotas,
     /// A token bucket per tenant that holds one second of requests: its level, and when that was measured.
     buckets: Arc<Mutex<HashMap<TenantId, (f64, Instant)>>>,
+    /// The same for the share of each tenant's anonymous visitors.
+    visitor_buckets: Arc<Mutex<HashMap<TenantId, (f64, Instant)>>>,
 }
 
 impl QuotaEnforcer {
     /// Creates an enforcer that applies `defaults` wherever a tenant has no quota of its own.
     pub fn new(defaults: Quotas) -> Self {
-        let buckets = Arc::default();
-        Self { defaults, buckets }
+        Self {
+            defaults,
+            buckets: Arc::default(),
+            visitor_buckets: Arc::default(),
+        }
     }
 
     /// Returns the quotas in effect for a tenant whose own quotas are `own`.
@@ -76,8 +81,24 @@ impl QuotaEnforcer {
     /// # Errors
     /// Returns [`EngineError::RequestQuotaExceeded`] if the tenant has used its quota.
     pub fn take_request(&self, tenant: TenantId, per_second: u64, now: Instant) -> Result<(), EngineError> {
+        Self::take(&mut self.buckets.lock(), tenant, per_second, now)
+    }
+
+    /// Counts one request against the half of `per_second` that the tenant's anonymous visitors may use.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::RequestQuotaExceeded`] if the visitors have used their share.
+    pub fn take_visitor_share(&self, tenant: TenantId, per_second: u64, now: Instant) -> Result<(), EngineError> {
+        Self::take(&mut self.visitor_buckets.lock(), tenant, per_second / 2, now)
+    }
+
+    fn take(
+        buckets: &mut HashMap<TenantId, (f64, Instant)>,
+        tenant: TenantId,
+        per_second: u64,
+        now: Instant,
+    ) -> Result<(), EngineError> {
         let rate = per_second.max(1) as f64;
-        let mut buckets = self.buckets.lock();
         let (level, at) = buckets.entry(tenant).or_insert((rate, now));
         *level = (*level + now.saturating_duration_since(*at).as_secs_f64() * rate).min(rate);
         *at = now.max(*at);

@@ -258,8 +258,9 @@ impl FromRequestParts<AppState> for Caller {
             return Ok(caller.clone());
         }
         let caller = Self(authenticate(parts, state).await?);
-        check_rate_limit(state, &caller.0)?;
+        // Admission comes first, so that refused callers do not use the tenant's request quota.
         state.admit(&caller.0).await?;
+        check_rate_limit(state, &caller.0)?;
         parts.extensions.insert(caller.clone());
         Ok(caller)
     }

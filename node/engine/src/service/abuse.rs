@@ -66,6 +66,11 @@ impl Client {
         self.charge(Budget::Requests, 1)
     }
 
+    /// Returns whether the client has authenticated as an anonymous visitor.
+    pub fn is_visitor(&self) -> bool {
+        self.0.visitor.get().is_some()
+    }
+
     fn visitor(&self) -> Option<Consumer<'_>> {
         self.0.visitor.get().map(|(tenant, visitor)| Consumer {
             address: self.0.address,
@@ -184,7 +189,10 @@ pub(super) fn charge_command(command: &Command) -> Result<(), Problem> {
                 }
                 client.charge(Budget::Callbacks, callback.is_some().into())?;
                 client.charge_attributes(attributes.iter().map(|(name, value)| (name, Some(value))))?;
-                client.charge(Budget::MessageKib, kib(message.as_ref().map_or(0, |body| body.text.len())))?;
+                client.charge(
+                    Budget::MessageKib,
+                    kib(message.as_ref().map_or(0, |body| body.text.len())),
+                )?;
             }
             Command::PostMessage { body, .. } => client.charge(Budget::MessageKib, kib(body.text.len()))?,
             Command::SetAttributes { attributes, .. } => {

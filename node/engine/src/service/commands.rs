@@ -23,9 +23,9 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use self::on_conversation::{OnConversation, current_epoch};
-use super::{abuse, redact_errors};
 use super::request_key::RequestKey;
 use super::scope::search_scope;
+use super::{abuse, redact_errors};
 use crate::executor::CommandExecutor;
 use crate::query::{self, is_full};
 

@@ -79,9 +79,11 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if !d.asynchronous {
         check_customer_limits(d, &who)?;
     }
+    let quota = d.base().quotas().open_conversations.unwrap_or(u64::MAX);
+    let visitors_max = quota.div_ceil(2).min(limits::VISITOR_CONVERSATIONS_MAX as u64);
     if !d.asynchronous
         && who.customer.is_visitor()
-        && d.base().index.open_for_visitors >= limits::VISITOR_CONVERSATIONS_MAX
+        && d.base().index.open_for_visitors as u64 >= visitors_max
         && let Some(queue) = who.classification.queues.first()
     {
         return Err(Rejection::QueueFull(*queue));

@@ -50,7 +50,10 @@ pub(super) fn reserve(
     }
     if is_visitor(by) {
         // The upload that has been idle the longest gives way, so abandoned ones cannot lock out other visitors.
-        let of_visitors = live.iter().enumerate().filter(|(_, (_, upload))| is_visitor(&upload.by));
+        let of_visitors = live
+            .iter()
+            .enumerate()
+            .filter(|(_, (_, upload))| is_visitor(&upload.by));
         let is_full = of_visitors.clone().count() >= limits::VISITOR_UPLOADS_MAX;
         let idlest = of_visitors.min_by_key(|(_, (file, upload))| (upload.at_ms, *file));
         if let Some(at) = idlest.map(|(at, _)| at).filter(|_| is_full) {
@@ -66,8 +69,9 @@ pub(super) fn reserve(
         of_customers += usize::from(is_of_customer);
         of_customers_here += usize::from(is_here && is_of_customer);
     }
+    let quota = d.base().quotas().file_bytes.unwrap_or(u64::MAX);
     let (own_max, bytes_max) = match is_visitor(by) {
-        true => (limits::UPLOADS_PER_VISITOR_MAX, limits::FILES_MAX_BYTES / 2),
+        true => (limits::UPLOADS_PER_VISITOR_MAX, quota.min(limits::FILES_MAX_BYTES) / 2),
         false => (limits::UPLOADS_PER_UPLOADER_MAX, limits::FILES_MAX_BYTES),
     };
     let is_full = own >= own_max || here >= limits::UPLOADS_PER_CONVERSATION_MAX || live.len() >= limits::UPLOADS_MAX;

@@ -86,7 +86,11 @@ spec:
             - { name: KAIWA_TLS__CERT_FILE, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).pem" }
             - { name: KAIWA_TLS__KEY_FILE, value: "/etc/kaiwa/certs/node-$(KAIWA_NODE__ID).key" }
             - { name: KAIWA_AUTH__ADMIN_KEYS, value: '[{ name = "ops", key_env = "KAIWA_ADMIN_KEY" }]' }
+            - { name: KAIWA_ENCRYPTION__KEYS, value: '[{ name = "first", key_env = "KAIWA_ENCRYPTION_KEY" }]' }
             - { name: KAIWA_LOG__FORMAT, value: json }
+            - name: KAIWA_ENCRYPTION_KEY
+              valueFrom:
+                secretKeyRef: { name: kaiwa-encryption, key: key }
             - name: KAIWA_ADMIN_KEY
               valueFrom:
                 secretKeyRef: { name: kaiwa-admin, key: key }

@@ -226,7 +226,9 @@ impl<'a> LlmClient<'a> {
             used.visitor_calls = used.visitor_calls.saturating_add(1);
             used.visitor_calls <= most
         };
-        if abuse::charge(Budget::ModelCalls).is_ok() && counters::change(self.core, self.tenant, &self.id, count).await? {
+        if abuse::charge(Budget::ModelCalls).is_ok()
+            && counters::change(self.core, self.tenant, &self.id, count).await?
+        {
             return Ok(());
         }
         metrics::model_call("over_budget");
@@ -316,6 +318,7 @@ async fn call(egress: &Egress, model: &LlmProvider, key: Option<Secret>, body: &
     let request = egress.request(Method::POST, &model.endpoint("chat/completions"));
     let mut request = request.map_err(|error| error.to_string())?.json(body);
     if let Some(key) = key {
+        runtime::template_secrets::check_destination(&key, &model.endpoint("chat/completions"))?;
         request = request.bearer_auth(key.value);
     }
     let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;

@@ -47,7 +47,14 @@ impl Sink for OutboundChannels {
             return Ok(());
         };
         let destination = AccountDestination {
-            sender: Arc::new(ChannelSender::new(self.state.clone(), leader, pages.clone(), tenant, name, account)?),
+            sender: Arc::new(ChannelSender::new(
+                self.state.clone(),
+                leader,
+                pages.clone(),
+                tenant,
+                name,
+                account,
+            )?),
             effects: subscription.effects.clone(),
         };
         deliver(subscription, &pages, &destination).await

@@ -1,7 +1,7 @@
 //! The `email` driver: parses inbound email, and sends replies by SMTP.
 
-mod connection;
 mod authentication;
+mod connection;
 pub mod imap;
 pub mod inbound;
 pub mod lmtp;
@@ -350,6 +350,9 @@ impl EmailChannel {
     /// Creates the SMTP client. Fails if the SMTP URL or the DKIM key is malformed.
     fn new(config: &EmailService, account: &Account) -> anyhow::Result<Self> {
         let secret = |name: &String| account.secrets.get(name).cloned().unwrap_or_default();
+        if let Some(password) = config.password.as_ref().and_then(|name| account.secret_resource(name)) {
+            runtime::template_secrets::check_destination(&password, &config.smtp).map_err(anyhow::Error::msg)?;
+        }
         let credentials = config.user.as_ref().zip(config.password.as_ref());
         let credentials = credentials.map(|(user, password)| Credentials::new(user.clone(), secret(password)));
         let dkim = config.dkim.as_ref().map(|dkim| {

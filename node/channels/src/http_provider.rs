@@ -21,6 +21,7 @@ use protocol::weak_secret::check_inbound_secret;
 use reqwest::{Method, Url, header};
 use runtime::egress::{Egress, EgressError};
 use runtime::http_client::{Request, expression, read_limited};
+use runtime::template_secrets::TemplateSecrets;
 use serde_json::{Map, Value, json};
 use sha1::Sha1;
 use sha2::Sha256;
@@ -111,7 +112,7 @@ struct HttpChannel {
     /// request.
     pace: Option<(Duration, Mutex<Instant>)>,
     allowed_file_hosts: Vec<String>,
-    secrets: Value,
+    secrets: TemplateSecrets,
     egress: Egress,
     signature: Signature,
     freshness: Freshness,
@@ -141,7 +142,6 @@ impl HttpChannel {
         let of = |text: &String, over: &[&str]| expression(text, over);
         let some = |text: &Option<String>, over: &[&str]| text.as_ref().map(|text| of(text, over)).transpose();
         let all = |texts: &[String], over: &[&str]| texts.iter().map(|text| of(text, over)).collect::<Result<_, _>>();
-        let known = |(name, resource): (&String, &String)| (name.clone(), json!(account.secrets.get(resource)));
         let request = Request::new((&send.url, Some(&send.body)), &send.headers, send.encoding, &SEND)?;
         let receipts = receipts.as_ref().map(|receipts| {
             Ok::<_, String>(ReceiptMapping {
@@ -172,7 +172,7 @@ impl HttpChannel {
             },
             idempotent: send.idempotent,
             allowed_file_hosts: receive.allowed_file_hosts.clone(),
-            secrets: Value::Object(secrets.iter().map(known).collect()),
+            secrets: TemplateSecrets::new(secrets, |name| account.secret_resource(name)),
             egress: account.egress.clone(),
             signature: signature.clone(),
             freshness: Freshness::new(signature)?,
@@ -218,7 +218,7 @@ impl HttpChannel {
                 .map(|(_, value)| value.as_str()),
             None => call.headers.get(header.as_str()).and_then(|value| value.to_str().ok()),
         };
-        let secret = self.secrets[secret].as_str().unwrap_or_default();
+        let secret = self.secrets.value(secret).unwrap_or_default();
         let Some(given) = given
             .and_then(|given| given.strip_prefix(prefix.as_str()))
             .filter(|_| check_inbound_secret(secret).is_ok())
@@ -227,7 +227,7 @@ impl HttpChannel {
         };
         let before = match &self.before {
             Some(before) => match before.text(over) {
-                Ok(before) => before.unwrap_or_default(),
+                Ok(before) => self.secrets.reveal(&before.unwrap_or_default()),
                 Err(_) => return false,
             },
             None => String::new(),
@@ -301,11 +301,12 @@ impl HttpChannel {
         }
         let nothing = Value::Null;
         let over = ["to", "text", "choices", "key", "part", "file"].map(|name| (name, &nothing));
-        let over = [&over[..], &[("secrets", &self.secrets)]].concat();
-        let request = self.egress.request(Method::GET, url.as_str());
+        let over = [&over[..], &[("secrets", self.secrets.placeholders())]].concat();
+        let mut disclosure = self.secrets.disclose_to(url.as_str())?;
+        let request = self.egress.request(Method::GET, disclosure.url());
         let answer = self
             .request
-            .with_headers(request.map_err(|error| error.to_string())?, &over)
+            .with_headers(request.map_err(|error| error.to_string())?, &mut disclosure, &over)?
             .send()
             .await
             .map_err(|error| EgressError::from(error).to_string())?;
@@ -338,11 +339,15 @@ impl Channel for HttpChannel {
             ("body", &body),
             ("query", &query),
             ("headers", &headers),
-            ("secrets", &self.secrets),
+            ("secrets", self.secrets.placeholders()),
         ];
         // URL verification requests may be unsigned, so the `verification` expression must authenticate them itself.
-        let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
-        if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
+        let hello = self.hello.as_ref().and_then(|hello| {
+            let concealed = over.map(|(name, value)| (name, self.secrets.conceal(value)));
+            let over: Vec<_> = concealed.iter().map(|(name, value)| (*name, value)).collect();
+            hello.text(&over).ok().flatten()
+        });
+        if let Some(hello) = hello.filter(|hello| !hello.is_empty() && !self.secrets.is_in(hello)) {
             return Ok(WebhookPayload {
                 challenge: Some(hello),
                 ..WebhookPayload::default()
@@ -383,7 +388,7 @@ impl Channel for HttpChannel {
                     continues_latest: true,
                     ..InboundMessage::default()
                 };
-                let over = [&over[..], &[("secrets", &self.secrets)]].concat();
+                let over = [&over[..], &[("secrets", self.secrets.placeholders())]].concat();
                 let files = receives.file.as_ref().and_then(|file| file.of(&over).ok());
                 Some((message, remote_files(&files.unwrap_or_default())))
             });
@@ -404,10 +409,12 @@ impl Channel for HttpChannel {
         self.wait_for_rate_limit().await;
         let values = Self::send_variables(message);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
-        over.push(("secrets", &self.secrets));
-        let answer = match self.request.call(&self.egress, &over).await {
+        over.push(("secrets", self.secrets.placeholders()));
+        let answer = match self.request.call(&self.egress, &self.secrets, &over).await {
             Ok(answer) => answer,
-            Err(error @ (EgressError::Refused(_) | EgressError::Invalid(_))) => return SendResult::Rejected(error.to_string()),
+            Err(error @ (EgressError::Refused(_) | EgressError::Invalid(_))) => {
+                return SendResult::Rejected(error.to_string());
+            }
             // The request was never sent, so a retry is safe.
             Err(EgressError::Unreachable(why)) => return SendResult::Retry(why, 0),
             Err(EgressError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
@@ -438,7 +445,7 @@ impl Channel for HttpChannel {
             return Ok(first);
         };
         let answer = serde_json::from_slice(&first).unwrap_or_default();
-        let url = then.text(&[("answer", &answer), ("secrets", &self.secrets)])?;
+        let url = then.text(&[("answer", &answer), ("secrets", self.secrets.placeholders())])?;
         self.get(&url.unwrap_or_default()).await
     }
 }

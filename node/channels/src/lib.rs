@@ -383,6 +383,8 @@ pub struct Account {
     pub settings: ChannelAccount,
     /// The values of the secrets, by resource name.
     pub secrets: BTreeMap<String, String>,
+    /// The only hosts to which each secret may be sent, by resource name. An empty or missing list permits any host.
+    pub secret_hosts: BTreeMap<String, Vec<String>>,
     /// The client through which a driver must reach every address in the account's settings.
     pub egress: Egress,
 }
@@ -398,17 +400,27 @@ impl Account {
         settings: ChannelAccount,
         mut find: impl FnMut(&str) -> Result<Option<Secret>, E>,
     ) -> Result<Self, E> {
-        let mut secrets = BTreeMap::new();
+        let (mut secrets, mut secret_hosts) = (BTreeMap::new(), BTreeMap::new());
         for secret in settings.secrets() {
             if let Some(found) = find(secret)? {
                 secrets.insert(secret.to_owned(), found.value);
+                secret_hosts.insert(secret.to_owned(), found.hosts);
             }
         }
         Ok(Self {
             name: name.to_owned(),
             settings,
             secrets,
+            secret_hosts,
             egress: egress.clone(),
+        })
+    }
+
+    /// Returns the account's `secret` resource with this name, or `None` if it does not exist.
+    pub fn secret_resource(&self, name: &str) -> Option<Secret> {
+        Some(Secret {
+            value: self.secrets.get(name)?.clone(),
+            hosts: self.secret_hosts.get(name).cloned().unwrap_or_default(),
         })
     }
 

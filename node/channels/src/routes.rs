@@ -22,8 +22,8 @@ use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::http_provider::FILES_MAX;
 use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
+use crate::http_provider::FILES_MAX;
 use crate::registry::ActiveChannel;
 use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_status};
 
@@ -97,7 +97,9 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
     let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
-    let account = Account::read(&state.egress, name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
+    let account = Account::read(&state.egress, name, settings, |secret| {
+        Ok::<_, Problem>(secrets.remove(secret))
+    })?;
     // The caller is not authenticated yet, so the reason is only logged.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
         tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are rejected");

@@ -136,7 +136,10 @@ impl WebPushChannel {
         Ok(request
             .map_err(|error| error.to_string())?
             .headers(parts.headers)
-            .header(reqwest::header::AUTHORIZATION, format!("vapid t={signed}, k={}", self.public))
+            .header(
+                reqwest::header::AUTHORIZATION,
+                format!("vapid t={signed}, k={}", self.public),
+            )
             .body(body))
     }
 }
@@ -214,6 +217,7 @@ mod tests {
         .unwrap();
         let private = URL_SAFE_NO_PAD.encode([7; 32]);
         let account = Account {
+            secret_hosts: Default::default(),
             name: "push".to_owned(),
             settings: account,
             secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),

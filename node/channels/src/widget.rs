@@ -210,7 +210,9 @@ pub async fn issue_visitor_token(
 ) -> Reply<VisitorToken> {
     let found = find(&state, tenant, name.clone()).await?;
     let origin = allowed_origin(&headers, &found.widget)?;
-    let key = state.signing_key(tenant, protocol::token::visitor_key_id(tenant)).await?;
+    let key = state
+        .signing_key(tenant, protocol::token::visitor_key_id(tenant))
+        .await?;
     let known = request.token.and_then(|token| previous_visitor(&token, &key));
     let known = known.map(CustomerId);
     let sender = Sender {
@@ -282,7 +284,9 @@ pub async fn issue_challenge(
     headers: HeaderMap,
 ) -> Reply<WidgetChallenge> {
     allowed_origin(&headers, &find(&state, tenant, name.clone()).await?.widget)?;
-    let key = state.signing_key(tenant, protocol::token::visitor_key_id(tenant)).await?;
+    let key = state
+        .signing_key(tenant, protocol::token::visitor_key_id(tenant))
+        .await?;
     let created = challenge::create(challenge::secret(&key, &name), challenge::COST)?;
     Ok(axum::Json(WidgetChallenge {
         parameters: created.parameters,

@@ -19,6 +19,7 @@ use runtime::cache::ResourceCache;
 use runtime::egress::Egress;
 use runtime::http_client::{HttpResponse, Request, expression};
 use runtime::problem::Problem;
+use runtime::template_secrets::TemplateSecrets;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -54,7 +55,7 @@ impl Default for Integrations {
 /// A client that looks up customers in an external system, such as a CRM, and writes notes to it.
 pub struct IntegrationClient {
     name: String,
-    secrets: Value,
+    secrets: TemplateSecrets,
     lookup: Request,
     cards: Mapping,
     notes: Option<(Request, Option<Mapping>)>,
@@ -100,11 +101,8 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
         )
     })?;
     let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
-    let secrets = said
-        .secrets
-        .iter()
-        .map(|(name, resource)| (name.clone(), json!(secrets.get(resource).map(|secret| &secret.value))));
-    let system = IntegrationClient::new(&state.egress, name, &said, Value::Object(secrets.collect()));
+    let secrets = TemplateSecrets::new(&said.secrets, |name| secrets.get(name).cloned());
+    let system = IntegrationClient::new(&state.egress, name, &said, secrets);
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
@@ -179,7 +177,12 @@ pub(crate) async fn customer(
 }
 
 impl IntegrationClient {
-    fn new(egress: &Egress, name: &str, said: &policy::resources::Integration, secrets: Value) -> Result<Self, String> {
+    fn new(
+        egress: &Egress,
+        name: &str,
+        said: &policy::resources::Integration,
+        secrets: TemplateSecrets,
+    ) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
             let request = Request::new(
@@ -221,7 +224,7 @@ impl IntegrationClient {
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(self.away("too many earlier requests are still in flight"));
         };
-        let answer = request.call(&self.egress, over).await;
+        let answer = request.call(&self.egress, &self.secrets, over).await;
         let answer = answer.map_err(|error| self.away(&error.to_string()))?;
         match answer.status {
             200..300 => Ok(answer),
@@ -232,7 +235,7 @@ impl IntegrationClient {
     /// Looks up `customer` in the external system and returns the response body. Returns `None` if the integration's
     /// settings produce no lookup URL for this customer.
     async fn ask(&self, customer: &Value) -> Result<Option<Value>, Problem> {
-        let over = [("customer", customer), ("secrets", &self.secrets)];
+        let over = [("customer", customer), ("secrets", self.secrets.placeholders())];
         match self.lookup.address(&over) {
             Ok(None) => Ok(None),
             _ => Ok(Some(self.call(&self.lookup, &over).await?.said)),
@@ -248,7 +251,7 @@ impl IntegrationClient {
         let Some(answer) = self.ask(customer).await? else {
             return Ok(Vec::new());
         };
-        let over = [("customer", customer), ("secrets", &self.secrets), ("answer", &answer)];
+        let over = [("customer", customer), ("answer", &answer)];
         let cards = self
             .cards
             .of(&over)
@@ -285,18 +288,14 @@ impl IntegrationClient {
         let (text, agent, conversation) = (json!(text), json!(agent), json!(conversation.to_string()));
         let over = [
             ("customer", customer),
-            ("secrets", &self.secrets),
+            ("secrets", self.secrets.placeholders()),
             ("answer", &answer),
             ("text", &text),
             ("agent", &agent),
             ("conversation", &conversation),
         ];
         let answer = self.call(notes, &over).await?;
-        let over = [
-            ("customer", customer),
-            ("secrets", &self.secrets),
-            ("answer", &answer.said),
-        ];
+        let over = [("customer", customer), ("answer", &answer.said)];
         let is_taken = taken
             .as_ref()
             .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));

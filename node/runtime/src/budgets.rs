@@ -231,7 +231,11 @@ impl Budgets {
             if open.get(scope).is_some_and(|count| *count >= limit.get()) {
                 metrics::budget_exhausted("connections", scope.name());
                 let detail = "too many anonymous visitors are connected; try again later";
-                return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail));
+                return Err(Problem::new(
+                    StatusCode::TOO_MANY_REQUESTS,
+                    "too_many_connections",
+                    detail,
+                ));
             }
         }
         for (scope, _) in &scopes {

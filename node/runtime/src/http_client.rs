@@ -10,6 +10,7 @@ use reqwest::{Method, RequestBuilder, Response, header};
 use serde_json::{Value, json};
 
 use crate::egress::{Egress, EgressError};
+use crate::template_secrets::{Disclosure, TemplateSecrets};
 
 /// The maximum size of a response body, in bytes.
 const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
@@ -118,9 +119,17 @@ impl Request {
     /// # Errors
     /// Fails if the request cannot be rendered or sent, or if no response arrives. An HTTP error status is returned as
     /// a normal response.
-    pub async fn call(&self, egress: &Egress, over: &TemplateVars<'_>) -> Result<HttpResponse, EgressError> {
+    pub async fn call(
+        &self,
+        egress: &Egress,
+        secrets: &TemplateSecrets,
+        over: &TemplateVars<'_>,
+    ) -> Result<HttpResponse, EgressError> {
         let made = self.made(over);
         let (url, body) = made.map_err(|why| EgressError::Invalid(format!("failed to build the request: {why}")))?;
+        let mut disclosure = secrets.disclose_to(&url).map_err(EgressError::Invalid)?;
+        let body = disclosure.body(body).map_err(EgressError::Invalid)?;
+        let url = disclosure.url().to_owned();
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -132,7 +141,8 @@ impl Request {
             RequestEncoding::Json => egress.request(Method::POST, &url)?.json(&body),
             RequestEncoding::Form => egress.request(Method::POST, &url)?.form(&fields()),
         };
-        let answer = self.with_headers(request, over).send().await?;
+        let request = self.with_headers(request, &mut disclosure, over);
+        let answer = request.map_err(EgressError::Invalid)?.send().await?;
         let status = answer.status().as_u16();
         let retry_s = answer
             .headers()
@@ -144,18 +154,26 @@ impl Request {
         Ok(HttpResponse {
             status,
             retry_after_ms: retry_s.unwrap_or(0).min(RETRY_AFTER_MAX_S) * 1_000,
-            said: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
+            said: disclosure.scrub(serde_json::from_str(&text).unwrap_or_else(|_| json!(text))),
         })
     }
 
     /// Adds the template's headers to `request`, skipping those whose expression fails or yields no value.
-    pub fn with_headers(&self, request: RequestBuilder, over: &TemplateVars<'_>) -> RequestBuilder {
-        self.headers
-            .iter()
-            .fold(request, |request, (name, mapping)| match mapping.text(over) {
-                Ok(Some(value)) => request.header(name, value),
-                _ => request,
-            })
+    ///
+    /// # Errors
+    /// Returns a message if a header contains a secret that may not be sent to the request's host.
+    pub fn with_headers(
+        &self,
+        mut request: RequestBuilder,
+        disclosure: &mut Disclosure<'_>,
+        over: &TemplateVars<'_>,
+    ) -> Result<RequestBuilder, String> {
+        for (name, mapping) in &self.headers {
+            if let Ok(Some(value)) = mapping.text(over) {
+                request = request.header(name, disclosure.text(&value)?);
+            }
+        }
+        Ok(request)
     }
 }
 

@@ -40,5 +40,6 @@ pub mod rate_limit;
 pub mod s3;
 pub mod secrets;
 pub mod shutdown;
+pub mod template_secrets;
 pub mod traces;
 pub mod workers;

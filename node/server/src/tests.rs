@@ -24,8 +24,10 @@ mod resources;
 mod roles;
 mod scoping;
 mod search;
+mod secrets;
 mod sessions;
 mod tags;
+mod tenant_lifecycle;
 mod unroutable;
 mod untrusted_tenants;
 

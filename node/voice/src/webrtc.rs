@@ -174,14 +174,20 @@ pub async fn softphone(
         .await?
         .ok_or_else(Problem::internal)?;
     let url = format!("{}/softphone", said.bridge_url.trim_end_matches('/'));
+    runtime::template_secrets::check_destination(&secret, &url).map_err(away)?;
     let request = state.egress.request(Method::POST, &url);
-    let request = request.map_err(|error| away(error.to_string()))?.bearer_auth(secret.value);
+    let request = request
+        .map_err(|error| away(error.to_string()))?
+        .bearer_auth(secret.value);
     let request = request.json(&DeskOffer {
         conversation,
         agent,
         sdp,
     });
-    let answer = request.send().await.map_err(|error| away(EgressError::from(error).to_string()))?;
+    let answer = request
+        .send()
+        .await
+        .map_err(|error| away(EgressError::from(error).to_string()))?;
     if !answer.status().is_success() {
         return Err(away(answer.status().to_string()));
     }

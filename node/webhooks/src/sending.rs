@@ -112,6 +112,7 @@ mod tests {
     #[test]
     fn signature_matches_the_standard_webhooks_test_vector() {
         let secret = Secret {
+            hosts: Vec::new(),
             value: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".to_owned(),
         };
         let key = SigningKey::new_from_slice(&secret.bytes().expect("a secret")).expect("a key");

@@ -45,6 +45,8 @@ pub struct QuotaUsage {
     pub file_bytes: u64,
     /// The number of configuration resources.
     pub resources: u64,
+    /// The number of API keys.
+    pub api_keys: u64,
 }
 
 /// Retrieves a tenant's quotas and usage.
@@ -72,6 +74,7 @@ pub async fn get_quotas(
             open_conversations: used.open_conversations,
             file_bytes: used.file_bytes,
             resources: used.resources,
+            api_keys: metadata.accounts.api_keys(tenant).count() as u64,
         },
     }))
 }

@@ -17,6 +17,7 @@ use routing::features::FlowState;
 use routing::turn::{BotOutcome, MESSAGES_MAX};
 use runtime::http_client::{Request, expression};
 use runtime::problem::Problem;
+use runtime::template_secrets::TemplateSecrets;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use text::template;
@@ -342,19 +343,16 @@ impl FlowRun<'_> {
         let found = load_secrets(self.state, self.talk.tenant, named.values().map(String::as_str))
             .await
             .map_err(FlowStop::Cluster)?;
-        let secrets: Value = named
-            .iter()
-            .map(|(name, of)| (name, json!(found.get(of).map(|secret| &secret.value))))
-            .collect();
+        let secrets = TemplateSecrets::new(named, |name| found.get(name).cloned());
         let values = self.values();
         let over: Vec<_> = Flow::OVER
             .into_iter()
             .zip(&values)
-            .chain([("secrets", &secrets)])
+            .chain([("secrets", secrets.placeholders())])
             .collect();
         let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
         let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
-        let answer = timeout_at(self.deadline, request.call(&self.state.egress, &over)).await;
+        let answer = timeout_at(self.deadline, request.call(&self.state.egress, &secrets, &over)).await;
         let answer = answer
             .map_err(|_| "the HTTP request timed out".to_owned())?
             .map_err(|error| error.to_string())?;

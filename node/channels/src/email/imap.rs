@@ -101,6 +101,9 @@ async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> a
         None => Ok(None),
     };
     let password = password.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
+    if let Some(password) = &password {
+        runtime::template_secrets::check_destination(password, url.as_str()).map_err(anyhow::Error::msg)?;
+    }
     let password = password.map(|secret| secret.value).unwrap_or_default();
     let user = one.settings.user.as_deref().unwrap_or(address);
     let session = client.login(user, password).await;

@@ -52,7 +52,9 @@ impl SmtpClient {
         let host = url.host_str().context("the `smtp` URL has no host")?;
         let host = host.trim_matches(['[', ']']).to_owned();
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let in_url = url.password().map(|password| Credentials::new(decode(url.username()), decode(password)));
+        let in_url = url
+            .password()
+            .map(|password| Credentials::new(decode(url.username()), decode(password)));
         let credentials = credentials.or(in_url);
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         let requested = url.query_pairs().find(|(name, _)| name == "tls");
@@ -141,7 +143,10 @@ mod tests {
         for url in ["smtp://localhost:25", "smtp://127.0.0.1:25", "smtps://[::1]"] {
             let client = SmtpClient::new(&Egress::default(), url, None).unwrap();
             let result = client.send(&mail).await;
-            assert!(matches!(result, SendResult::Rejected(reason) if reason.contains("egress.allow")), "{url}");
+            assert!(
+                matches!(result, SendResult::Rejected(reason) if reason.contains("egress.allow")),
+                "{url}"
+            );
         }
     }
 }

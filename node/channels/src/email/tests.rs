@@ -174,6 +174,7 @@ fn mailer() -> EmailChannel {
         paused: false,
     };
     let account = Account {
+        secret_hosts: Default::default(),
         name: "mail".to_owned(),
         settings: said,
         secrets: Default::default(),

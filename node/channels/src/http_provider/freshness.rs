@@ -64,9 +64,15 @@ fn denotes_time(name: &str) -> bool {
 fn unix_seconds(value: &Value) -> Option<u64> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     if let Ok(number) = text.split('.').next()?.parse::<u64>() {
-        return Some(if number < MILLISECONDS_FROM { number } else { number / 1_000 });
+        return Some(if number < MILLISECONDS_FROM {
+            number
+        } else {
+            number / 1_000
+        });
     }
-    let time = text.parse::<Timestamp>().or_else(|_| DateTimeParser::new().parse_timestamp(&text));
+    let time = text
+        .parse::<Timestamp>()
+        .or_else(|_| DateTimeParser::new().parse_timestamp(&text));
     u64::try_from(time.ok()?.as_second()).ok()
 }
 
@@ -99,7 +105,11 @@ mod tests {
             ("soon", false),
         ] {
             let headers = json!({"x-timestamp": timestamp});
-            assert_eq!(accepts(&settings, &headers, &fresh_parameter), is_accepted, "{timestamp}");
+            assert_eq!(
+                accepts(&settings, &headers, &fresh_parameter),
+                is_accepted,
+                "{timestamp}"
+            );
         }
     }
 

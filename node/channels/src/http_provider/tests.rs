@@ -23,6 +23,7 @@ fn account(name: &str) -> Account {
     assert_eq!(policy::resources::Resource::validation_error(&said), None, "{name}");
     let secrets = said.secrets().map(|name| (name.to_owned(), name.to_owned())).collect();
     Account {
+        secret_hosts: Default::default(),
         name: name.to_owned(),
         settings: said,
         secrets,
@@ -52,7 +53,7 @@ impl HttpChannel {
         });
         let values = Self::send_variables(&message);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
-        over.push(("secrets", &self.secrets));
+        over.push(("secrets", self.secrets.placeholders()));
         self.request.made(&over).unwrap_or_else(|why| panic!("{why}"))
     }
 }
@@ -231,7 +232,10 @@ fn slack_signature_covers_timestamp() {
     let call = |signed_at: u64, at: u64| {
         let text = [format!("v0:{signed_at}:").as_bytes(), &body[..]].concat();
         let headers = [
-            ("x-slack-signature", format!("v0={}", hex(&signed("slack signing secret", &text)))),
+            (
+                "x-slack-signature",
+                format!("v0={}", hex(&signed("slack signing secret", &text))),
+            ),
             ("x-slack-request-timestamp", at.to_string()),
         ];
         read(&slack, &headers, &[], body)
@@ -287,4 +291,14 @@ async fn sends_respect_the_provider_rate_limit() {
     let began = Instant::now();
     futures::future::join_all((0..=160).map(|_| whatsapp.wait_for_rate_limit())).await;
     assert_eq!(began.elapsed().as_secs(), 2, "the limit is 80 requests per second");
+}
+
+#[test]
+fn verification_cannot_print_or_probe_a_secret() {
+    for expression in ["secrets.verify", "secrets.verify.startsWith('whatsapp') ? 'yes' : ''"] {
+        let mut account = account("whatsapp");
+        account.settings.http.as_mut().unwrap().verification = Some(expression.to_owned());
+        let service = HttpChannel::new(account.settings.http.as_ref().unwrap(), &account).unwrap();
+        assert!(read(&service, &[], &[], b"").is_none(), "{expression}");
+    }
 }

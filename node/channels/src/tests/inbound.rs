@@ -210,7 +210,10 @@ async fn attachments_are_never_dropped_silently() {
 
     let (rig, from) = (with_accounts().await, "ken@home.example");
     let oversized = "x".repeat(FILE_MAX_BYTES as usize + 1);
-    assert!(matches!(deliver(&rig, from, 1, &oversized).await, IngestResult::Accepted));
+    assert!(matches!(
+        deliver(&rig, from, 1, &oversized).await,
+        IngestResult::Accepted
+    ));
     let page = rig.get("/v1/conversations", &supervisor()).await.ok();
     let field = |name: &str| page["conversations"][0][name].as_str().unwrap().to_owned();
     let entries = format!("/v1/conversations/{}/entries", field("conversation"));
@@ -227,5 +230,8 @@ async fn attachments_are_never_dropped_silently() {
         };
         rig.run(OWN_TENANT, begin);
     }
-    assert!(matches!(deliver(&rig, from, 2, "a bill").await, IngestResult::NoStorage));
+    assert!(matches!(
+        deliver(&rig, from, 2, "a bill").await,
+        IngestResult::NoStorage
+    ));
 }

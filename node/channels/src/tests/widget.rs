@@ -68,7 +68,10 @@ async fn a_challenge_pays_for_one_new_visitor() {
     assert_eq!(issued["parameters"]["cost"], crate::challenge::COST);
 
     // The real cost would be too slow to solve in an unoptimized build.
-    let key = rig.state.signing_key(OWN_TENANT, protocol::token::visitor_key_id(OWN_TENANT)).await;
+    let key = rig
+        .state
+        .signing_key(OWN_TENANT, protocol::token::visitor_key_id(OWN_TENANT))
+        .await;
     let cheap = crate::challenge::create(crate::challenge::secret(&key.unwrap(), "shop"), 1).unwrap();
     let solution = altcha::solve_challenge(altcha::SolveChallengeOptions::new(&cheap)).unwrap();
     let request = |challenge: Value| {

@@ -46,7 +46,7 @@ pub struct IntegrationLookup {
     #[serde(default)]
     pub encoding: RequestEncoding,
     /// An expression that converts the response, `answer`, to the cards shown to agents. It must return a list of maps
-    /// with `title` and, optionally, `text` and `link`.
+    /// with `title` and, optionally, `text` and `link`. It cannot use `secrets`.
     #[schema(
         max_length = 4096,
         example = "answer.orders.map(o, {'title': o.number, 'text': o.state})"
@@ -84,7 +84,7 @@ pub mod over {
     pub const LOOKUP_VARIABLES: [&str; 2] = ["customer", "secrets"];
     /// The variables available to `cards` and `success_when`, the CEL expressions that read the external system's
     /// response.
-    pub const SHOWN: [&str; 3] = ["customer", "secrets", "answer"];
+    pub const SHOWN: [&str; 2] = ["customer", "answer"];
     /// The variables available to the CEL expressions that send an agent's note to the external system.
     pub const NOTE: [&str; 6] = ["customer", "secrets", "answer", "text", "agent", "conversation"];
 }

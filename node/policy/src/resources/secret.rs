@@ -19,9 +19,27 @@ pub struct Secret {
         example = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSwMfKQ9r8GKYo="
     )]
     pub value: String,
+    /// The only hosts to which the secret may be sent, such as `api.shop.example` or `*.shop.example`. If empty, it may
+    /// be sent to any host.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 32, example = json!(["api.shop.example"]))]
+    pub hosts: Vec<String>,
 }
 
 impl Secret {
+    /// Returns whether the secret may be sent to `host`.
+    pub fn permits(&self, host: &str) -> bool {
+        let host = host.to_ascii_lowercase();
+        let matches = |pattern: &String| {
+            let pattern = pattern.to_ascii_lowercase();
+            match pattern.strip_prefix('*') {
+                Some(suffix) => suffix.starts_with('.') && host.ends_with(suffix),
+                None => host == pattern,
+            }
+        };
+        self.hosts.is_empty() || self.hosts.iter().any(matches)
+    }
+
     /// Decodes a webhook signing secret. Returns `None` unless the value is `whsec_` followed by 24 to 64 bytes in
     /// Base64.
     pub fn bytes(&self) -> Option<Vec<u8>> {
@@ -35,6 +53,19 @@ impl Resource for Secret {
     const HIDDEN: &'static [&'static str] = &["value"];
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
+        let is_host = |host: &str| {
+            let host = host.strip_prefix("*.").unwrap_or(host);
+            let is_name = host
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+            !host.is_empty() && (is_name || (host.starts_with('[') && host.ends_with(']')))
+        };
+        if let Some(host) = self.hosts.iter().find(|host| !is_host(host)) {
+            return Some((
+                "hosts",
+                format!("`{host}` is not a host name; omit the scheme, port and path"),
+            ));
+        }
         let right = "a webhook secret must be `whsec_` followed by 24 to 64 bytes in Base64";
         let is_wrong = self.value.starts_with("whsec_") && self.bytes().is_none();
         is_wrong.then(|| ("value", right.to_owned()))

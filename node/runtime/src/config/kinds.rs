@@ -143,7 +143,14 @@ impl Kind {
                 let Some(&[visitor, address, tenant]) = limits.as_deref() else {
                     return Err(self.invalid_value(value));
                 };
-                set(draft, Allowance { visitor, address, tenant });
+                set(
+                    draft,
+                    Allowance {
+                        visitor,
+                        address,
+                        tenant,
+                    },
+                );
             }
             (Self::Networks(set), RawValue::List(_)) => {
                 let networks = texts(value).and_then(|texts| texts.iter().map(|text| network(text)).collect());

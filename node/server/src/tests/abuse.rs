@@ -76,14 +76,19 @@ async fn failed_authentications_are_limited_without_affecting_valid_tokens() {
         statuses.push(post_from(&rig, HOME, START, Some("wrong"), json!({})).await.status);
     }
     assert!(statuses[0] == 401 && statuses.iter().any(|status| *status == 429));
-    post_from(&rig, HOME, START, Some(&visitor(&rig).await), json!({})).await.ok();
+    post_from(&rig, HOME, START, Some(&visitor(&rig).await), json!({}))
+        .await
+        .ok();
 }
 
 #[tokio::test]
 async fn one_visitor_cannot_block_all_uploads() {
     let rig = rig().await;
     let (token, hana) = (visitor(&rig).await, customer("hana"));
-    let (theirs, hers) = (start(&rig, &token, json!({})).await, start(&rig, &hana, json!({})).await);
+    let (theirs, hers) = (
+        start(&rig, &token, json!({})).await,
+        start(&rig, &hana, json!({})).await,
+    );
     let path = format!("{START}/{theirs}/files");
     let announce = async || {
         let headers = [("tus-resumable", "1.0.0"), ("upload-length", "1")];
@@ -98,7 +103,9 @@ async fn one_visitor_cannot_block_all_uploads() {
     assert_eq!(uploaded.status(), 201);
 
     assert_eq!(send(&rig, "HEAD", &first, &token, &[], b"").await.status(), 200);
-    rig.post(&format!("{START}/{theirs}/close"), &token, json!({})).await.ok();
+    rig.post(&format!("{START}/{theirs}/close"), &token, json!({}))
+        .await
+        .ok();
     assert_eq!(send(&rig, "HEAD", &first, &token, &[], b"").await.status(), 404);
 }
 
@@ -135,7 +142,9 @@ async fn a_visitor_leaves_room_for_staff_attributes() {
     let attributes: Map<String, Value> = (0..64).map(|n| (format!("a{n}"), json!("x"))).collect();
     let chat = start(&rig, &visitor(&rig).await, json!({"attributes": attributes})).await;
     let (tags, notes) = (format!("{START}/{chat}/tags"), format!("{START}/{chat}/notes"));
-    rig.call("PATCH", &tags, &supervisor(), json!({"add": ["abuse"]})).await.ok();
+    rig.call("PATCH", &tags, &supervisor(), json!({"add": ["abuse"]}))
+        .await
+        .ok();
     let note = json!({"body": {"text": "Please look."}, "mentions": [AIKO]});
     rig.post(&notes, &supervisor(), note).await.ok();
 }
@@ -151,7 +160,9 @@ async fn a_malformed_rich_message_is_rejected() {
     let path = format!("{START}/{}/messages", start(&rig, &token, json!({})).await);
     let later = rig.post(&path, &token, json!({"body": malformed})).await;
     assert_eq!(later.problem(), (422, "invalid_rich_message"));
-    rig.post(&path, &token, json!({"body": rich(r#"{"text": "hi"}"#)})).await.ok();
+    rig.post(&path, &token, json!({"body": rich(r#"{"text": "hi"}"#)}))
+        .await
+        .ok();
 }
 
 #[tokio::test]
@@ -164,7 +175,11 @@ async fn blocked_contacts_and_networks_are_refused() {
     ] {
         rig.resource("blocklist", name, entry).await.ok();
     }
-    let (widget, ken, hana) = (format!("/v1/widgets/{OWN_TENANT}/shop"), customer("ken"), customer("hana"));
+    let (widget, ken, hana) = (
+        format!("/v1/widgets/{OWN_TENANT}/shop"),
+        customer("ken"),
+        customer("hana"),
+    );
     for (address, path, token) in [
         (ELSEWHERE, START, Some(ken.as_str())),
         (HOME, START, Some(hana.as_str())),

@@ -31,7 +31,9 @@ async fn change_supervisor(rig: &TestNode, change: impl FnOnce(&mut AgentSetting
 }
 
 async fn put_resource(rig: &TestNode, id: &str, body: Value) {
-    rig.admin("PUT", &workspace(&format!("/resources/{id}")), Some(body)).await.ok();
+    rig.admin("PUT", &workspace(&format!("/resources/{id}")), Some(body))
+        .await
+        .ok();
 }
 
 #[tokio::test]
@@ -84,7 +86,10 @@ async fn a_token_cannot_give_an_owner_more_than_the_supervisor_role() {
     change_supervisor(&rig, |settings| settings.role = "owner".to_owned()).await;
     let owner = staff_identity(&*rig.state.backend, OWN_TENANT, SUE).await.unwrap();
     assert_eq!(owner.permissions, Permissions::ALL);
-    assert_eq!(rig.get(&workspace("/audit"), &supervisor()).await.problem(), (403, "forbidden"));
+    assert_eq!(
+        rig.get(&workspace("/audit"), &supervisor()).await.problem(),
+        (403, "forbidden")
+    );
 }
 
 #[tokio::test]
@@ -93,7 +98,9 @@ async fn each_kind_of_resource_has_its_own_permission() {
     let (token, reply) = (supervisor(), json!({"text": "Hello"}));
     let path = workspace("/resources/canned_response/hello");
     rig.call("PUT", &path, &token, reply.clone()).await.ok();
-    let team = rig.call("PUT", &workspace("/resources/team/sales"), &token, json!({})).await;
+    let team = rig
+        .call("PUT", &workspace("/resources/team/sales"), &token, json!({}))
+        .await;
     assert_eq!(team.problem(), (403, "forbidden"));
     let changes = json!({"changes": [
         {"kind": "canned_response", "name": "bye", "resource": reply},
@@ -138,8 +145,15 @@ async fn a_team_limits_a_supervisor_and_its_change_is_detected() {
     assert_ne!(before.fingerprint, after.fingerprint);
     let hidden = (404, "unknown_conversation");
     assert_eq!(rig.get(&path, &supervisor()).await.problem(), hidden);
-    for close in [format!("{path}/close"), workspace(&format!("/conversations/{conversation}/close"))] {
-        assert_eq!(rig.post(&close, &supervisor(), json!({})).await.problem(), hidden, "{close}");
+    for close in [
+        format!("{path}/close"),
+        workspace(&format!("/conversations/{conversation}/close")),
+    ] {
+        assert_eq!(
+            rig.post(&close, &supervisor(), json!({})).await.problem(),
+            hidden,
+            "{close}"
+        );
     }
 }
 
@@ -147,19 +161,33 @@ async fn a_team_limits_a_supervisor_and_its_change_is_detected() {
 async fn an_api_key_posts_messages_and_notes_under_its_own_name() {
     let rig = rig().await;
     let conversation = rig.waiting_conversation().await;
-    let key = |scope| Identity::new(OWN_TENANT, IdentityKind::ApiKey("crm".to_owned()), Permissions::of(&[scope]));
+    let key = |scope| {
+        Identity::new(
+            OWN_TENANT,
+            IdentityKind::ApiKey("crm".to_owned()),
+            Permissions::of(&[scope]),
+        )
+    };
     let (reader, writer) = (key(Permission::ConversationsRead), key(Permission::ConversationsWrite));
     for kind in ["message", "note"] {
         let send = async |identity: &Identity| {
             let key = RequestKey::own();
-            let frame = json!({"type": kind, "number": key.number, "conversation": conversation, "body": {"text": "Shipped"}});
+            let frame =
+                json!({"type": kind, "number": key.number, "conversation": conversation, "body": {"text": "Shipped"}});
             let frame: ClientFrame = serde_json::from_value(frame).unwrap();
-            rig.state.execute(identity, key, frame).await.map(drop).map_err(|problem| problem.code)
+            rig.state
+                .execute(identity, key, frame)
+                .await
+                .map(drop)
+                .map_err(|problem| problem.code)
         };
         assert_eq!(send(&reader).await, Err("forbidden"), "{kind}");
         assert_eq!(send(&writer).await, Ok(()), "{kind}");
     }
-    let page = rig.get(&format!("/v1/conversations/{conversation}/entries"), &supervisor()).await.ok();
+    let page = rig
+        .get(&format!("/v1/conversations/{conversation}/entries"), &supervisor())
+        .await
+        .ok();
     let [.., message, note] = page["entries"].as_array().unwrap().as_slice() else {
         panic!("{page}");
     };
@@ -174,11 +202,21 @@ async fn a_token_is_not_issued_for_someone_with_more_permissions() {
     use identity::staff_tokens::{StaffTokenRequest, issue};
 
     let rig = rig().await;
-    let scopes = protocol::access::built_in_role("agent").unwrap().with(Permission::MembersWrite);
+    let scopes = protocol::access::built_in_role("agent")
+        .unwrap()
+        .with(Permission::MembersWrite);
     let caller = Identity::new(OWN_TENANT, IdentityKind::ApiKey("hr".to_owned()), scopes);
     let issue_for = async |agent: AgentId| {
-        let (state, admin) = (axum::extract::State(rig.state.clone()), Administrator::Workspace(caller.clone()));
-        let issued = issue(state, admin, PathParams((OWN_TENANT, agent)), JsonBody(StaffTokenRequest { hours: 1 }));
+        let (state, admin) = (
+            axum::extract::State(rig.state.clone()),
+            Administrator::Workspace(caller.clone()),
+        );
+        let issued = issue(
+            state,
+            admin,
+            PathParams((OWN_TENANT, agent)),
+            JsonBody(StaffTokenRequest { hours: 1 }),
+        );
         issued.await.map(drop).map_err(|problem| problem.code)
     };
     assert_eq!(issue_for(testing::AIKO).await, Ok(()));

@@ -54,11 +54,14 @@ impl AuthenticatedLine {
             Some(key) => self.state.resource(self.tenant, key).await?,
             None => None,
         };
-        let text = transcribe(&self.state.egress, &model, key, &wav).await.map_err(|error| {
-            let detail =
-                format!("the recording was stored, but the LLM provider `{named}` failed to transcribe it: {error:#}");
-            Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
-        })?;
+        let text = transcribe(&self.state.egress, &model, key, &wav)
+            .await
+            .map_err(|error| {
+                let detail = format!(
+                    "the recording was stored, but the LLM provider `{named}` failed to transcribe it: {error:#}"
+                );
+                Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
+            })?;
         let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
         if text.is_empty() {
             return Ok(());
@@ -117,10 +120,14 @@ async fn transcribe(egress: &Egress, model: &LlmProvider, key: Option<Secret>, w
         )
         .body([head.as_bytes(), wav, format!("\r\n--{boundary}--\r\n").as_bytes()].concat());
     if let Some(key) = key {
+        runtime::template_secrets::check_destination(&key, &model.endpoint("audio/transcriptions"))
+            .map_err(anyhow::Error::msg)?;
         request = request.bearer_auth(key.value);
     }
     let response = request.send().await.map_err(EgressError::from)?;
     let response = response.error_for_status().map_err(reqwest::Error::without_url)?;
-    let body = read_limited(response, RESPONSE_MAX_BYTES).await.map_err(anyhow::Error::msg)?;
+    let body = read_limited(response, RESPONSE_MAX_BYTES)
+        .await
+        .map_err(anyhow::Error::msg)?;
     Ok(serde_json::from_slice::<Transcription>(&body)?.text)
 }

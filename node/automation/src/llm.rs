@@ -317,9 +317,9 @@ impl<'a> LlmClient<'a> {
 async fn call(egress: &Egress, model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Completion, String> {
     let request = egress.request(Method::POST, &model.endpoint("chat/completions"));
     let mut request = request.map_err(|error| error.to_string())?.json(body);
-    if let Some(key) = key {
-        runtime::template_secrets::check_destination(&key, &model.endpoint("chat/completions"))?;
-        request = request.bearer_auth(key.value);
+    if let Some(key) = &key {
+        runtime::template_secrets::check_destination(key, &model.endpoint("chat/completions"))?;
+        request = request.bearer_auth(&key.value);
     }
     let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;
     let answer = answer.map_err(|error| match error.is_timeout() {
@@ -336,6 +336,11 @@ async fn call(egress: &Egress, model: &LlmProvider, key: Option<Secret>, body: &
         .as_str()
         .map(str::trim)
         .filter(|text| !text.is_empty());
+    // A short key, such as the dummy key of a local server, would match ordinary text.
+    let repeats = |key: &Secret| key.value.len() >= 8 && text.is_some_and(|text| text.contains(&key.value));
+    if key.as_ref().is_some_and(repeats) {
+        return Err("the response repeats the provider's API key".to_owned());
+    }
     Ok(Completion {
         text: text
             .ok_or("the response has no text in `choices[0].message.content`")?

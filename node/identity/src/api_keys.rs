@@ -228,6 +228,13 @@ pub async fn create_api_key(
         by.require(*scope)?;
     }
     check_teams(&state, tenant, &request).await?;
+    let count = metadata.accounts.api_keys(tenant).count() as u64;
+    if let Some(max) = state.tenant_quotas(tenant).api_keys.filter(|max| count >= *max) {
+        let quota = "api_keys".to_owned();
+        let error = runtime::error::EngineError::Rejected(routing::rejection::Rejection::QuotaExceeded { quota, max });
+        runtime::metrics::request_failed(&error);
+        return Err(error.into());
+    }
     let latest_ms = parent.as_ref().and_then(|parent| parent.expires_at_ms);
     let expires_at_ms = request.expires_at_ms.or(latest_ms);
     if expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms || at_ms > latest_ms.unwrap_or(u64::MAX)) {

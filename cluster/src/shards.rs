@@ -372,12 +372,13 @@ impl Shards {
         let inner = &shards.inner;
         inner
             .tasks
-            .spawn(disk_space::watch(inner.clone(), data, inner.stop.child_token()));
+            .spawn(disk_space::watch(inner.clone(), data.clone(), inner.stop.child_token()));
         inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
         inner.spawn_maintenance(versions::watch(inner.clone()));
         inner.spawn_maintenance(consistency_check::watch(inner.clone()));
         if let Some(within) = erasure_deadline {
             inner.spawn_maintenance(compaction::watch(inner.clone(), within));
+            inner.spawn_maintenance(maintenance::quarantine::watch(data, within));
         }
         inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
         inner.spawn_maintenance(health::watch(shards.clone()));

@@ -4,8 +4,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use axum::http::StatusCode;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use cluster::storage::rows::{RowsOpened, SledRows};
@@ -113,6 +116,152 @@ async fn until(what: &str, mut is_so: impl FnMut() -> Result<(), String>) {
     while let Err(why) = is_so() {
         assert!(Instant::now() < deadline, "{what}: {why}");
         tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+/// A webhook receiver that is unavailable until `is_up` is set.
+#[derive(Default)]
+struct Receiver {
+    is_up: AtomicBool,
+    refused: Mutex<String>,
+    accepted: Mutex<String>,
+}
+
+impl Receiver {
+    /// Starts a receiver and subscribes it to all events as the webhook `all`.
+    async fn subscribe(nodes: &Nodes) -> Arc<Self> {
+        let receiver = Arc::new(Self::default());
+        let shared = receiver.clone();
+        let receive = move |body: String| {
+            let (bodies, status) = match shared.is_up.load(Ordering::Relaxed) {
+                true => (&shared.accepted, StatusCode::NO_CONTENT),
+                false => (&shared.refused, StatusCode::SERVICE_UNAVAILABLE),
+            };
+            bodies.lock().unwrap().push_str(&body);
+            std::future::ready(status)
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let router = axum::Router::new().fallback(receive);
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        let changes = json!({ "changes": [
+            { "kind": "secret", "name": "hook", "resource": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
+            { "kind": "webhook", "name": "all", "resource": { "url": url, "secrets": ["hook"] } },
+        ]});
+        nodes.admin(Method::POST, "resources", Some(changes)).await;
+        receiver
+    }
+
+    /// Waits for the event that reports the erasure, and returns all events accepted since the previous call.
+    async fn take_until_erasure(&self) -> String {
+        until("the erasure is delivered", || {
+            let accepted = self.accepted.lock().unwrap();
+            match accepted.contains("conversation.erased") {
+                true => Ok(()),
+                false => Err(accepted.clone()),
+            }
+        })
+        .await;
+        std::mem::take(&mut *self.accepted.lock().unwrap())
+    }
+}
+
+/// Erases one contact and redacts a message of another, while a webhook is behind. Then looks for the marker in the
+/// API, webhooks, logs, the data directory and a new backup, and tries to decrypt what is left.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erased_and_redacted_text_is_found_nowhere() {
+    let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "12")];
+    let mut nodes = Nodes::with_tenant_in(1, &file("\"support\""), &environment).await;
+    let receiver = Receiver::subscribe(&nodes).await;
+    let hana = format!("hana-{WORD}");
+    let start = async |customer: &str, text: String| {
+        let (token, request) = (token("ours", Role::Customer, customer), json!({ "message": { "text": text } }));
+        let (status, started) = nodes.call(Method::POST, "conversations", &token, Some(&request)).await;
+        assert_eq!(status, 201, "{started}");
+        let id: ConversationId = started["receipt"]["conversation"].as_str().unwrap().parse().unwrap();
+        (id, token)
+    };
+    let (erased, hanas) = start(&hana, format!("my {WORD} is ill")).await;
+    let (redacted, mias) = start("mia", format!("the password is {WORD}")).await;
+    let url = format!("{}/v1/conversations/{erased}/files?name={WORD}.txt", nodes.cluster.api_url(1).unwrap());
+    let upload = nodes.http.post(url).bearer_auth(&hanas).body(WORD.repeat(10_000));
+    upload.send().await.unwrap().error_for_status().unwrap();
+    let close = format!("conversations/{erased}/close");
+    assert_eq!(nodes.call(Method::POST, &close, &hanas, Some(&json!({}))).await.0, 200);
+    until("the webhook has queued the marker", || {
+        let is_queued = receiver.refused.lock().unwrap().contains(WORD);
+        is_queued.then_some(()).ok_or_else(String::new)
+    })
+    .await;
+    let mut old_keys = None;
+    until("a snapshot has the keys", || {
+        old_keys = keys(&disk(&nodes, 1)).into_iter().find(Keys::any);
+        old_keys.as_ref().map(drop).ok_or_else(String::new)
+    })
+    .await;
+    let old_keys = old_keys.unwrap();
+    let first_event = nodes.admin(Method::GET, "feed", None).await["events"][0]["id"].clone();
+
+    let transcript = format!("conversations/{redacted}/entries");
+    let (_, entries) = nodes.call(Method::GET, &transcript, &mias, None).await;
+    let mut entries = entries["entries"].as_array().unwrap().iter();
+    let seq = entries.find(|entry| entry.to_string().contains(WORD)).unwrap()["seq"].as_u64().unwrap();
+    let key = json!({ "name": "privacy", "scopes": ["data:erase", "conversations:read"] });
+    let key = nodes.admin(Method::POST, "api-keys", Some(key)).await;
+    let key = key["secret"].as_str().unwrap();
+    let (redact, request) = (format!("{transcript}/{seq}/redact"), json!({ "substrings": [WORD] }));
+    let (status, answer) = nodes.call(Method::POST, &redact, key, Some(&request)).await;
+    assert_eq!(status, 200, "{answer}");
+    nodes.admin(Method::DELETE, &format!("contacts/{hana}"), None).await;
+
+    receiver.is_up.store(true, Ordering::Relaxed);
+    let mut texts = vec![receiver.take_until_erasure().await];
+    let replay = json!({ "after": first_event });
+    nodes.admin(Method::POST, "webhooks/all/replay", Some(replay)).await;
+    texts.push(receiver.take_until_erasure().await);
+    for path in ["feed", "contacts", "contacts/mia/export", "webhooks/all/deliveries"] {
+        texts.push(nodes.admin(Method::GET, path, None).await.to_string());
+    }
+    let (status, found) = nodes.call(Method::GET, "search?text=password", key, None).await;
+    assert!(status == 200 && found.to_string().contains("[redacted]"), "{found}");
+    texts.push(found.to_string());
+    texts.push(fs::read_to_string(nodes.dir().join("node-1.log")).unwrap());
+    for text in texts {
+        assert!(!text.contains(WORD), "{text}");
+    }
+    let deadline = Instant::now() + TIMEOUT;
+    while nodes.admin(Method::GET, "disk-usage", None).await["files"]["bytes"] != 0 {
+        assert!(Instant::now() < deadline, "the file is still stored");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+
+    let leaves = [KeyPath::conversation(erased), KeyPath::message(erased, seq), KeyPath::message(redacted, seq)];
+    let seeds: Vec<_> = leaves.iter().flat_map(|leaf| leading_to(&old_keys, *leaf)).collect();
+    let wanted: Vec<&[u8]> = seeds.iter().map(|seed| &seed[..]).chain([WORD.as_bytes()]).collect();
+    let backup = nodes.dir().join("backup");
+    let create = ["backup", "create", backup.to_str().unwrap()];
+    nodes.cluster.kaiwa(1, &create).await.unwrap();
+    let mut paths = Vec::new();
+    files(&backup, &mut paths);
+    let backup: BTreeMap<_, _> = paths.into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect();
+    assert!(!with(&backup, &[b"kaiwaS"]).is_empty(), "the backup must be searchable");
+    assert_eq!(with(&backup, &wanted), [] as [PathBuf; 0]);
+    until("nothing is left", || match &with(&disk(&nodes, 1), &wanted)[..] {
+        [] => Ok(()),
+        left => Err(format!("{left:?}")),
+    })
+    .await;
+
+    // The rows are still there, but only the destroyed keys can decrypt them.
+    nodes.cluster.stop(1).await.unwrap();
+    let remaining = keys(&disk(&nodes, 1));
+    assert!(!remaining.is_empty());
+    for conversation in [erased, redacted] {
+        let has_word = |keys: &Keys| {
+            let entries = decrypted_entries(&nodes, 1, keys.clone(), conversation);
+            entries.iter().any(|entry| entry.contains(WORD))
+        };
+        assert!(has_word(&old_keys) && !remaining.iter().any(has_word));
     }
 }
 

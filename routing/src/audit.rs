@@ -23,6 +23,7 @@ use sha2::{Digest, Sha256};
 use crate::command::{Command, Envelope, Override, Principal};
 use crate::event::{AuditRecord, Event};
 use crate::feed::FeedCount;
+use crate::holds::HoldTarget;
 use crate::ids::{AgentId, Millis};
 use crate::limits;
 use crate::settings::AgentSettings;
@@ -99,6 +100,14 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record per resource, because a single record for a large batch would exceed the size of a row.
         Command::ChangeResources { .. } => return told.iter().filter_map(resource).collect(),
+        Command::DeleteFile { file, .. } => AuditAction::new("delete_file")
+            .to("conversation", file.conversation)
+            .to("file", file.file),
+        Command::Redact(redaction) => AuditAction::new("redact")
+            .to("conversation", redaction.conversation)
+            .on("seq", redaction.seq),
+        Command::PlaceHold { target, .. } => hold("place_hold", target),
+        Command::ReleaseHold { target, .. } => hold("release_hold", target),
         Command::Erase { customers, .. } => {
             // Record only the number of customers, because their IDs are erased too.
             let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
@@ -147,6 +156,15 @@ fn resource(event: &Event) -> Option<AuditAction<'static>> {
     Some(deed.on("removed", said.body.is_none()))
 }
 
+/// Describes a change to a legal hold. The customer ID and the reason are left out, because the audit log cannot be
+/// erased.
+fn hold(action: &'static str, target: &HoldTarget) -> AuditAction<'static> {
+    match target {
+        HoldTarget::Contact(_) => AuditAction::new(action).on("customers", 1),
+        HoldTarget::Conversation(conversation) => AuditAction::new(action).to("conversation", conversation),
+    }
+}
+
 fn erased(event: &Event) -> Option<AuditAction<'static>> {
     match event {
         Event::Erased { conversation } => Some(AuditAction::new("erase").to("conversation", conversation)),
@@ -168,7 +186,11 @@ fn changed(change: &Override) -> &'static str {
 fn actor_json(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
+        Command::Redact(redaction) => Some(&redaction.by),
         Command::ActivatePolicy { by, .. }
+        | Command::DeleteFile { by, .. }
+        | Command::PlaceHold { by, .. }
+        | Command::ReleaseHold { by, .. }
         | Command::ChangeResources { by, .. }
         | Command::Erase { by, .. }
         | Command::OverrideConversation { by, .. }

@@ -33,6 +33,9 @@ pub const IN_REPLY_TO: &str = "staff.in_reply_to";
 /// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";
 
+/// The conversation attribute of an emailed transcript. It holds the ID of the conversation that was copied.
+pub const TRANSCRIPT_OF: &str = "staff.transcript_of";
+
 /// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 

@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
 use crate::contacts::ContactUpdate;
 use crate::features::PushSubscription;
-use crate::files::Blob;
+use crate::files::{Blob, StoredFile};
+use crate::holds::HoldTarget;
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
@@ -19,9 +20,11 @@ use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
 
+pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
 pub use crate::payload::{Body, Principal, Schedule, ScheduleUntil, Value};
 
+mod redaction;
 mod timer;
 
 /// The version number of the binary encoding of [`Envelope`]. An envelope with any other number is rejected.
@@ -742,13 +745,22 @@ pub enum Command {
         /// Whether the content was copied to an external file store. If so, the cluster deletes its own copy.
         elsewhere: bool,
     },
-    /// Deletes a file's content from the cluster, or cancels an unfinished upload.
+    /// Cancels an unfinished upload. Does nothing if the upload has finished or does not exist.
     RemoveFile {
-        /// The file or upload to delete.
+        /// The upload to cancel.
         file: FileId,
-        /// The size of the file in bytes, to be subtracted from the tenant's storage usage. It is ignored for an
-        /// unfinished upload.
-        bytes: u64,
+    },
+    /// Deletes a finished file. Rejected if its conversation is under a legal hold.
+    DeleteFile {
+        /// The file to delete.
+        file: StoredFile,
+        /// The staff member or API key that deletes the file.
+        by: Principal,
+    },
+    /// Deletes files whose conversations were erased or purged, and releases their share of the storage quota.
+    ReleaseFiles {
+        /// The files to delete. At most [`crate::limits::RELEASE_BATCH_MAX`].
+        files: Vec<StoredFile>,
     },
 
     // ---- erasure
@@ -775,6 +787,29 @@ pub enum Command {
         rule: RuleNumber,
         /// The cutoff time, in Unix milliseconds. It must not be in the future.
         before_ms: Millis,
+    },
+
+    /// Replaces the content of a message, note or file entry, and discards the key of the old content.
+    Redact(Box<Redaction>),
+    /// Places a legal hold, or updates its reason and adds to the data that it protects.
+    PlaceHold {
+        /// The contact or conversation to hold.
+        target: HoldTarget,
+        /// Why the data must be kept.
+        reason: String,
+        /// The customer IDs that were merged into a held contact.
+        customers: Vec<CustomerId>,
+        /// The existing conversations of a held contact. The state does not know the archived ones.
+        conversations: Vec<ConversationId>,
+        /// The staff member or API key that places the hold.
+        by: Principal,
+    },
+    /// Releases a legal hold.
+    ReleaseHold {
+        /// The contact or conversation on which the hold was placed.
+        target: HoldTarget,
+        /// The staff member or API key that releases the hold.
+        by: Principal,
     },
 
     // ---- tenant lifecycle

@@ -8,10 +8,11 @@ use utoipa::ToSchema;
 
 use crate::command::{Author, Body, Due, Explanation, Principal, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
-use crate::files::{Blob, FileHead};
+use crate::files::{Blob, FileHead, StoredFile};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
+use crate::keys::Slot;
 use crate::report::{Metrics, RowKey};
 use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
@@ -317,6 +318,24 @@ pub enum Event {
     KeysChanged,
     /// A record was appended to the tenant's audit log.
     Audit(Arc<AuditRecord>),
+    /// A finished file was deleted for good. Its content is removed by an accompanying [`Event::FileRemoved`].
+    FileDeleted(StoredFile),
+    /// A transcript entry was redacted.
+    Redacted {
+        /// The entry that replaces the old one.
+        entry: Box<Entry>,
+        /// The slot of the key that encrypts the replacement.
+        slot: Slot,
+        /// The encoded view that replaces the stored view of an archived conversation, if it changed.
+        archived_view: Option<Blob>,
+    },
+    /// A conversation started with content from another one, so it must be erased together with it.
+    Derived {
+        /// The conversation whose content was copied or quoted.
+        source: ConversationId,
+        /// The new conversation.
+        conversation: ConversationId,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -474,6 +493,16 @@ pub enum EntryKind {
         /// The address in the `Reply-To` header, if it differs. It is never verified.
         reply_to: Option<String>,
     },
+    /// An earlier entry was redacted. Connected clients use this entry to replace their copy.
+    Redacted {
+        /// The sequence number of the redacted entry.
+        of: Seq,
+        /// Whether the customer can see the redacted entry, and therefore this one.
+        for_customer: bool,
+        /// The current content of the redacted entry. It is not stored with this entry, so that a later redaction
+        /// leaves no copy.
+        replacement: Body,
+    },
 }
 
 impl Role {
@@ -510,6 +539,14 @@ impl Role {
 }
 
 impl EntryKind {
+    /// Returns whether the entry can be redacted. Such an entry is encrypted with a key of its own.
+    pub fn is_redactable(&self) -> bool {
+        matches!(
+            self,
+            Self::Message { .. } | Self::Note { .. } | Self::Whisper { .. } | Self::File { .. }
+        )
+    }
+
     /// Returns the agent who becomes the conversation's assignee with this entry, if any.
     pub fn new_owner(&self) -> Option<AgentId> {
         match *self {
@@ -532,6 +569,7 @@ impl EntryKind {
             Self::File { name, .. } if name == crate::files::ORIGINAL_EMAIL => false,
             Self::Message { author, .. } | Self::File { author, .. } => !matches!(author, Author::ThirdParty { .. }),
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
+            Self::Redacted { for_customer, .. } => *for_customer,
             _ => true,
         }
     }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use crate::contacts::ContactUpdate;
-use crate::event::{AgentItem, AgentItemKind, Entry, Event};
+use crate::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
 use crate::resources::ResourceId;
@@ -62,6 +62,13 @@ pub enum FeedItem {
         /// The conversation whose content was erased.
         conversation: ConversationId,
     },
+    /// A transcript entry was redacted. Consumers should replace their own copies of it.
+    Redacted {
+        /// The conversation that the entry belongs to.
+        conversation: ConversationId,
+        /// The sequence number of the redacted entry.
+        seq: Seq,
+    },
 }
 
 impl FeedItem {
@@ -78,6 +85,15 @@ impl FeedItem {
                 customer: customer.clone(),
                 channel: channel.clone(),
             },
+            Event::Redacted { entry, .. } => Self::Redacted {
+                conversation: entry.conversation,
+                seq: entry.seq,
+            },
+            // The item above already reports it, and archived conversations have no such entry.
+            Event::Entry(Entry {
+                kind: EntryKind::Redacted { .. },
+                ..
+            }) => return None,
             Event::Entry(Entry { conversation, seq, .. }) => Self::Entry {
                 conversation: *conversation,
                 seq: *seq,

@@ -99,6 +99,28 @@ pub struct FileHead {
     pub staff_only: bool,
 }
 
+/// A finished file and the space that it takes in the cluster. It contains no personal data, so it outlives the
+/// conversation's key and lets the file be deleted after an erasure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredFile {
+    /// The conversation that the file is attached to.
+    pub conversation: ConversationId,
+    /// The file's ID.
+    pub file: FileId,
+    /// The number of bytes stored in the cluster, or 0 if the content is in an external file store.
+    pub bytes: u64,
+}
+
+impl From<&FileHead> for StoredFile {
+    fn from(head: &FileHead) -> Self {
+        Self {
+            conversation: head.conversation,
+            file: head.file,
+            bytes: if head.elsewhere { 0 } else { head.bytes },
+        }
+    }
+}
+
 /// Returns the byte offset of each stored chunk of a file, given the file's size in `bytes`. Every chunk but the last
 /// has [`limits::FILE_PART_MAX_BYTES`] bytes.
 pub fn parts(bytes: u64) -> impl Iterator<Item = u64> {

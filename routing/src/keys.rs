@@ -6,13 +6,17 @@
 //! replaced by the seeds of the siblings along the path to the leaf. Those seeds derive every other key, but not the
 //! erased one (as in the constrained pseudorandom functions of Boneh and Waters, 2013). A live key therefore needs no
 //! storage, and each erasure adds a few kilobytes.
+//!
+//! Each conversation has a subtree of 2^15 leaves, called slots. Slot 0 encrypts everything that is erased only with
+//! the whole conversation. The rest of the lower half holds one key per message, so that a single message can be
+//! redacted. The upper half holds the keys of the entries that replace redacted ones.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{ConversationId, CustomerId, Millis};
+use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 
 /// The 128-bit secret of a node in the key tree. The seed of a leaf is an encryption key.
 pub type Seed = [u8; 16];
@@ -24,7 +28,7 @@ pub struct KeyPath(pub u128);
 
 impl KeyPath {
     const ALL: Self = Self(1 << 127);
-    /// The depth of a conversation's leaf in the tree of encryption keys. The path to the leaf encodes the retention
+    /// The depth of a conversation's subtree in the tree of encryption keys. The path to it encodes the retention
     /// rule, the start time and further bits of the conversation's ID.
     const CONVERSATION_BITS: u32 = 112;
     /// The depth of a customer's leaf in the tree of encryption keys. With three million customers, the probability
@@ -51,9 +55,46 @@ impl KeyPath {
         self.bits() <= other.bits() && Self::of(other.0, self.bits()) == self
     }
 
-    /// Returns the position in the key tree of the key that encrypts a conversation's transcript and related data.
-    pub fn conversation(id: ConversationId) -> Self {
+    /// Returns the root of the subtree that holds all of a conversation's keys.
+    fn subtree(id: ConversationId) -> Self {
         Self::of(with_rule(id) >> 1, Self::CONVERSATION_BITS)
+    }
+
+    fn slot(id: ConversationId, slot: Slot) -> Self {
+        Self(Self::subtree(id).0 >> 16 << 16 | u128::from(slot) << 1 | 1)
+    }
+
+    /// Returns the position in the key tree of the key that encrypts a conversation's data, except for its messages.
+    pub fn conversation(id: ConversationId) -> Self {
+        Self::slot(id, 0)
+    }
+
+    /// Returns the position of the key that encrypts the message at transcript position `seq`. Beyond the first 16,383
+    /// entries, this is the conversation's key.
+    pub fn message(id: ConversationId, seq: Seq) -> Self {
+        let slot = Slot::try_from(seq).ok().filter(|slot| *slot < REPLACEMENT_SLOTS.start);
+        Self::slot(id, slot.unwrap_or(0))
+    }
+
+    /// Returns the position of the key that encrypts the replacement of a redacted entry.
+    pub fn replacement(id: ConversationId, slot: Slot) -> Self {
+        Self::slot(id, slot)
+    }
+
+    /// Returns the root of the conversation's subtree if this is one of its leaves, and otherwise this node itself.
+    /// Keys with the same group are cheap to derive from the group's seed with [`Self::derive`].
+    #[must_use]
+    pub fn group(self) -> Self {
+        Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS))
+    }
+
+    /// Derives the key at `leaf` from this node's `seed`. `leaf` must be in this node's subtree.
+    pub fn derive(self, mut seed: Seed, leaf: Self) -> Seed {
+        let mut place = self;
+        while place.bits() < leaf.bits() {
+            (place, seed) = below(place, seed, leaf)[0];
+        }
+        seed
     }
 
     /// Returns the position in the key tree of the key that encrypts a customer's contact data.
@@ -73,6 +114,12 @@ impl KeyPath {
         })
     }
 }
+
+/// The number of a leaf in a conversation's subtree of the key tree.
+pub type Slot = u16;
+
+/// The slots whose keys encrypt the replacements of redacted entries.
+const REPLACEMENT_SLOTS: std::ops::Range<Slot> = 1 << 14..1 << 15;
 
 const MILLIS_BITS: u32 = 48;
 const MILLIS: Millis = (1 << MILLIS_BITS) - 1;
@@ -107,14 +154,14 @@ fn with_rule(id: ConversationId) -> u128 {
     id.0.rotate_right(RuleNumber::BITS)
 }
 
-/// A hash of a customer ID. It replaces the ID in storage keys, which would otherwise reveal it.
+/// A keyed hash of a customer ID. It replaces the ID in storage keys, which would otherwise reveal it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CustomerNumber(pub u128);
 
-/// Hashes a pair of byte strings to 128 bits. Each string is prefixed with its length, so that `("ab", "c")` and
-/// `("a", "bc")` hash differently.
-fn number(parts: [&[u8]; 2]) -> u128 {
-    let mut hash = Sha256::new();
+/// Hashes a pair of byte strings to 128 bits with the secret `key`. Each string is prefixed with its length, so that
+/// `("ab", "c")` and `("a", "bc")` hash differently.
+fn number(key: &Seed, parts: [&[u8]; 2]) -> u128 {
+    let mut hash = Sha256::new().chain_update(key);
     for part in parts {
         hash.update((part.len() as u64).to_be_bytes());
         hash.update(part);
@@ -140,6 +187,10 @@ pub struct Keys {
     /// The number of times that each customer's data has been erased, indexed by a hash of the customer ID. The count
     /// is part of the key derivation, so a customer who returns after an erasure gets a new encryption key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
+    /// The secret key of the hashes of customer IDs and addresses. It reveals nothing about the seeds.
+    pub(crate) hash_key: Seed,
+    /// The redacted transcript entries, each with the slot of the key that encrypts its replacement.
+    pub(crate) redacted: BTreeMap<(ConversationId, Seq), Slot>,
 }
 
 impl Keys {
@@ -148,6 +199,8 @@ impl Keys {
         Self {
             seeds: BTreeMap::from([(KeyPath::ALL, seed)]),
             erasure_count: BTreeMap::new(),
+            hash_key: number(&seed, [b"hash key", &[]]).to_be_bytes(),
+            redacted: BTreeMap::new(),
         }
     }
 
@@ -158,24 +211,44 @@ impl Keys {
 
     /// Returns the hash under which a customer's data is stored. It changes each time the customer is erased.
     pub fn customer(&self, id: &CustomerId) -> CustomerNumber {
-        let first = number([id.0.as_bytes(), &[]]);
+        let first = number(&self.hash_key, [id.0.as_bytes(), &[]]);
         let times = self.erasure_count.get(&first);
-        CustomerNumber(times.map_or(first, |times| number([id.0.as_bytes(), &times.to_be_bytes()])))
+        CustomerNumber(times.map_or(first, |times| number(&self.hash_key, [id.0.as_bytes(), &times.to_be_bytes()])))
     }
 
     /// Returns the hash that represents a channel address in storage keys.
-    pub fn address(channel: &str, address: &str) -> u128 {
-        number([channel.as_bytes(), address.as_bytes()])
+    pub fn address(&self, channel: &str, address: &str) -> u128 {
+        number(&self.hash_key, [channel.as_bytes(), address.as_bytes()])
     }
 
     /// Derives the encryption key at position `leaf` in the key tree. Returns `None` if the key was erased or the tree
     /// is not initialized.
     pub fn key(&self, leaf: KeyPath) -> Option<Seed> {
-        let (mut place, mut seed) = self.above(leaf)?;
-        while place != leaf {
-            (place, seed) = below(place, seed, leaf)[0];
+        let (place, seed) = self.above(leaf)?;
+        Some(place.derive(seed, leaf))
+    }
+
+    /// Returns the slot of the key that encrypts a redacted entry's replacement, or `None` if it is not redacted.
+    pub fn replacement(&self, id: ConversationId, seq: Seq) -> Option<Slot> {
+        self.redacted.get(&(id, seq)).copied()
+    }
+
+    /// Returns the slot for a conversation's next redaction, or `None` if all have been used.
+    pub(crate) fn next_replacement(&self, id: ConversationId) -> Option<Slot> {
+        let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);
+        let next = used.max().map_or(REPLACEMENT_SLOTS.start, |last| last + 1);
+        REPLACEMENT_SLOTS.contains(&next).then_some(next)
+    }
+
+    /// Erases the key of an entry's current content, and records that its replacement uses the key in `slot`.
+    pub(crate) fn redact(&mut self, id: ConversationId, seq: Seq, slot: Slot) {
+        let current = match self.redacted.insert((id, seq), slot) {
+            Some(earlier) => KeyPath::replacement(id, earlier),
+            None => KeyPath::message(id, seq),
+        };
+        if current != KeyPath::conversation(id) {
+            self.erase(current);
         }
-        Some(seed)
     }
 
     /// Returns whether a conversation's key has been erased, which makes its content unreadable.
@@ -192,11 +265,16 @@ impl Keys {
         nearest.find(|(known, _)| known.covers(place))
     }
 
-    fn erase(&mut self, place: KeyPath) {
+    /// Returns the stored seeds in the subtree of `place`.
+    fn inside(&self, place: KeyPath) -> Vec<(KeyPath, Seed)> {
         let low = KeyPath(place.0 & (place.0 - 1));
         let high = KeyPath(place.0 | (place.0 - 1));
-        let inside: Vec<_> = self.seeds.range(low..=high).map(|(place, _)| *place).collect();
-        for known in inside.into_iter().filter(|known| place.covers(*known)) {
+        let near = self.seeds.range(low..=high).map(|(known, seed)| (*known, *seed));
+        near.filter(|(known, _)| place.covers(*known)).collect()
+    }
+
+    fn erase(&mut self, place: KeyPath) {
+        for (known, _) in self.inside(place) {
             self.seeds.remove(&known);
         }
         let Some((mut above, mut seed)) = self.above(place) else {
@@ -211,26 +289,37 @@ impl Keys {
     }
 
     pub(crate) fn erase_conversation(&mut self, id: ConversationId) {
-        self.erase(KeyPath::conversation(id));
+        self.erase(KeyPath::subtree(id));
+        self.redacted.retain(|(conversation, _), _| *conversation != id);
     }
 
     /// Erases a customer's current key. Data that is recorded later uses a new key.
     pub(crate) fn erase_customer(&mut self, id: &CustomerId) {
         self.erase(KeyPath::customer(self.customer(id)));
-        *self.erasure_count.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
+        let first = number(&self.hash_key, [id.0.as_bytes(), &[]]);
+        *self.erasure_count.entry(first).or_default() += 1;
     }
 
     /// Erases the keys of conversations that started before `before_ms` under the given retention rule. The
     /// conversations listed in `still` keep their keys.
     pub(crate) fn purge_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
-        let places = still.iter().map(|id| KeyPath::conversation(*id));
-        let still: Vec<_> = places.filter_map(|leaf| Some((leaf, self.key(leaf)?))).collect();
-        KeyPath::before(rule, before_ms).for_each(|place| self.erase(place));
-        for (leaf, key) in still {
-            if self.above(leaf).is_none() {
-                self.seeds.insert(leaf, key);
+        let mut kept = Vec::new();
+        for subtree in still.iter().map(|id| KeyPath::subtree(*id)) {
+            match self.key(subtree) {
+                Some(seed) => kept.push((subtree, seed)),
+                // A redaction has split the subtree.
+                None => kept.extend(self.inside(subtree)),
             }
         }
+        KeyPath::before(rule, before_ms).for_each(|place| self.erase(place));
+        for (place, seed) in kept {
+            if self.above(place).is_none() {
+                self.seeds.insert(place, seed);
+            }
+        }
+        let mut redacted = std::mem::take(&mut self.redacted);
+        redacted.retain(|(id, _), _| !self.is_erased(*id));
+        self.redacted = redacted;
     }
 }
 
@@ -299,6 +388,37 @@ mod tests {
             "daily purges must not accumulate seeds: {}",
             keys.seeds.len()
         );
+    }
+
+    #[test]
+    fn redaction_erases_one_key_and_survives_a_purge_that_exempts_the_conversation() {
+        let (before, chat) = (Keys::of([3; 16]), id(DAY_MS, 1 << 40));
+        let mut keys = before.clone();
+        let first = keys.next_replacement(chat).unwrap();
+        keys.redact(chat, 2, first);
+        let second = keys.next_replacement(chat).unwrap();
+        keys.redact(chat, 2, second);
+        // This entry shares the conversation's key, which must survive.
+        keys.redact(chat, 20_000, second + 1);
+        keys.purge_before(RuleNumber::default(), 2 * DAY_MS, &[chat]);
+        assert_eq!(keys.replacement(chat, 2), Some(second));
+        assert_eq!(keys.key(KeyPath::message(chat, 2)), None);
+        assert_eq!(keys.key(KeyPath::replacement(chat, first)), None);
+        let others = [KeyPath::conversation(chat), KeyPath::message(chat, 3)];
+        for leaf in others.into_iter().chain([KeyPath::replacement(chat, second)]) {
+            assert_eq!(keys.key(leaf), before.key(leaf));
+        }
+        keys.purge_before(RuleNumber::default(), 3 * DAY_MS, &[]);
+        assert!(keys.is_erased(chat) && keys.redacted.is_empty());
+        assert_eq!(keys.key(KeyPath::message(chat, 3)), None);
+    }
+
+    #[test]
+    fn hashes_depend_on_the_tenant_key() {
+        let (ours, theirs) = (Keys::of([1; 16]), Keys::of([2; 16]));
+        assert_ne!(ours.address("sms", "+15550100"), theirs.address("sms", "+15550100"));
+        let hana = CustomerId("hana".to_owned());
+        assert_ne!(ours.customer(&hana), theirs.customer(&hana));
     }
 
     #[test]

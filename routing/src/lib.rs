@@ -69,6 +69,7 @@ pub mod explanation;
 pub mod features;
 pub mod feed;
 pub mod files;
+pub mod holds;
 pub mod ids;
 pub mod invariants;
 pub mod json_encoding;

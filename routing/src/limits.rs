@@ -158,6 +158,10 @@ pub const RESOURCE_CHANGES_MAX: usize = 1_000;
 pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
 /// The maximum number of conversations that one command can erase. The same limit applies separately to customers.
 pub const ERASE_BATCH_MAX: usize = 1_000;
+/// The maximum number of files of erased conversations that one command can delete.
+pub const RELEASE_BATCH_MAX: usize = 64;
+/// The maximum number of legal holds per tenant.
+pub const HOLDS_MAX: usize = 1_000;
 /// The maximum number of contact updates in one command.
 pub const CONTACT_UPDATES_MAX: usize = 1_000;
 /// The maximum number of profile fields that one contact update can change.

@@ -215,6 +215,9 @@ pub enum Rejection {
     /// Another upload cannot start until an unfinished one ends.
     #[error("too many uploads are in progress; finish or cancel one, or try again later")]
     TooManyUploads,
+    /// The data cannot be erased, redacted or deleted, because a legal hold protects it.
+    #[error("the data is under a legal hold; release the hold first")]
+    LegalHold,
 }
 
 impl Rejection {
@@ -257,6 +260,7 @@ impl Rejection {
             Self::UnknownFile(_) => "unknown_file",
             Self::WrongOffset { .. } => "wrong_offset",
             Self::QueueDeleted(_) => "queue_deleted",
+            Self::LegalHold => "legal_hold",
         }
     }
 }

@@ -46,7 +46,7 @@ pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
 use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
-use self::platform::{bot_turn, contacts, erasure, features, files, handoff, inbound, mentions, outbound, resources};
+use self::platform::{bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources};
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
 use crate::audit;
@@ -631,7 +631,18 @@ fn decide(
             sha256,
             elsewhere,
         } => files::finish(d, *file, media_type, (*sha256, *elsewhere)),
-        Command::RemoveFile { file, bytes } => files::remove(d, *file, *bytes),
+        Command::RemoveFile { file } => Ok(files::cancel(d, *file)),
+        Command::DeleteFile { file, by } => files::delete(d, *file, by),
+        Command::ReleaseFiles { files } => files::release(d, files),
+        Command::Redact(request) => redaction::redact(d, request),
+        Command::PlaceHold {
+            target,
+            reason,
+            customers,
+            conversations,
+            by,
+        } => holds::place(d, target, reason, (customers, conversations), by),
+        Command::ReleaseHold { target, by } => holds::release(d, target, by),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
             conversations,

@@ -7,6 +7,7 @@ pub(super) mod disk_space;
 pub(super) mod failure_detector;
 pub(super) mod heartbeats;
 pub(super) mod placement;
+pub(super) mod quarantine;
 pub(super) mod rebalance;
 pub(super) mod replica_recovery;
 pub(super) mod resync;

@@ -4,14 +4,16 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Caller;
 use engine::http::input::PathParams;
+use engine::service::privacy;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
 use protocol::access::{Action, Identity, Permission};
-use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
+use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, CustomerId};
 use routing::limits::ERASE_BATCH_MAX;
+use runtime::limits::MERGED_MAX;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -30,7 +32,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A summary of the data that was erased.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ErasureResponse {
-    /// The number of conversations that were erased.
+    /// The number of conversations that were erased, including those that copy or quote another one.
     pub conversations: usize,
     /// The customer IDs that were erased, including merged IDs. Empty if only a conversation was erased.
     pub customers: Vec<String>,
@@ -43,7 +45,8 @@ pub struct ErasureResponse {
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.
-/// Returns `conversation_open` if one of their conversations is not closed.
+/// Returns `conversation_open` if one of their conversations is not closed, and `legal_hold` if any of the data is
+/// under a legal hold.
 #[utoipa::path(
     delete, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
@@ -67,25 +70,19 @@ pub(super) async fn erase_customer_data(
 ) -> Reply<ErasureResponse> {
     let known = profile(state, identity, customer).await?;
     let claimants = engine::service::addresses::unverified_claimants(state, identity.tenant, &known).await?;
-    let customers = [vec![known.customer], known.others, claimants].concat();
-    let conversations = conversations_of_customers(state, identity, &customers).await?;
-    let forgotten = ErasureResponse {
-        conversations: conversations.len(),
-        customers: customers.iter().map(|customer| customer.0.clone()).collect(),
-    };
-    // Erase the contact last, so that an interrupted request can be retried.
-    for some in conversations.chunks(ERASE_BATCH_MAX) {
-        erase(state, identity, some.to_vec(), Vec::new()).await?;
-    }
-    erase(state, identity, Vec::new(), customers).await?;
-    Ok(axum::Json(forgotten))
+    let mut customers = state.query(identity.tenant, query::ContactIds(known.customer)).await?;
+    customers.extend(claimants);
+    let own = privacy::conversations_of(state, identity.tenant, &customers).await?;
+    erase_all(state, identity, own, &customers).await
 }
 
 /// Permanently erases a closed conversation's transcript and files.
 ///
+/// Emailed copies of the transcript, and replies to it that started a new conversation, are erased too.
+///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not
-/// exist. Returns `conversation_open` if it is not closed.
+/// exist. Returns `conversation_open` if it is not closed, and `legal_hold` if it is under a legal hold.
 #[utoipa::path(
     delete, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
@@ -98,12 +95,8 @@ pub async fn erase_conversation(
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ErasureResponse> {
     identity.require(Permission::DataErase)?;
-    closed(&state.authorize(&identity, Action::Read, conversation).await?)?;
-    erase(&state, &identity, vec![conversation], Vec::new()).await?;
-    Ok(axum::Json(ErasureResponse {
-        conversations: 1,
-        customers: Vec::new(),
-    }))
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
+    erase_all(&state, &identity, vec![view], &[]).await
 }
 
 fn closed(view: &ConversationView) -> Result<(), Problem> {
@@ -120,33 +113,38 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
     }
 }
 
-/// Returns the IDs of all conversations that belong to `customers`. Fails with `conversation_open` if any of those
-/// conversations is still open.
-async fn conversations_of_customers(
+/// Erases `conversations`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
+/// held, open or outside the caller's teams.
+async fn erase_all(
     state: &AppState,
     identity: &Identity,
+    mut conversations: Vec<ConversationView>,
     customers: &[CustomerId],
-) -> Result<Vec<ConversationId>, Problem> {
-    let (mut all, mut before) = (Vec::new(), None);
-    loop {
-        let question = query::ContactHistory {
-            customers: customers.to_vec(),
-            before,
-            limit: PAGE_MAX,
-        };
-        let views = state.query(identity.tenant, question).await?;
-        if !views.iter().all(|view| identity.queues.covers(view.queue)) {
-            return Err(Problem::forbidden(
-                "the contact has conversations outside your teams' queues",
-            ));
-        }
-        views.iter().try_for_each(closed)?;
-        all.extend(views.iter().map(|view| view.conversation));
-        match views.last() {
-            Some(last) => before = Some(last.conversation),
-            None => return Ok(all),
-        }
+) -> Reply<ErasureResponse> {
+    let sources = conversations.iter().map(|view| view.conversation).collect();
+    conversations.extend(privacy::derived_from(state, identity.tenant, sources).await?);
+    let is_in_scope = |view: &ConversationView| identity.queues.covers(view.queue) || identity.may_see(view);
+    if !conversations.iter().all(is_in_scope) {
+        return Err(Problem::forbidden(
+            "the erasure includes conversations outside the queues of your teams",
+        ));
     }
+    let ids: Vec<_> = conversations.iter().map(|view| view.conversation).collect();
+    let contacts = customers.iter().cloned().map(HoldTarget::Contact);
+    let targets: Vec<_> = contacts.chain(ids.iter().copied().map(HoldTarget::Conversation)).collect();
+    privacy::must_not_be_held(state, identity.tenant, &targets).await?;
+    conversations.iter().try_for_each(closed)?;
+    // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.
+    for some in ids.rchunks(ERASE_BATCH_MAX) {
+        erase(state, identity, some.to_vec(), Vec::new()).await?;
+    }
+    for some in customers.rchunks(MERGED_MAX) {
+        erase(state, identity, Vec::new(), some.to_vec()).await?;
+    }
+    Ok(axum::Json(ErasureResponse {
+        conversations: ids.len(),
+        customers: customers.iter().map(|customer| customer.0.clone()).collect(),
+    }))
 }
 
 async fn erase(

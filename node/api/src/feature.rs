@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 use crate::health::{self, NodeControl};
 use crate::reports::wallboard::WallboardCache;
 use crate::{
-    admin, conversations, customers, erasure, handling, me, mentions, messages, openapi, participants, reports,
+    admin, contact_export, conversations, customers, erasure, handling, holds, me, mentions, messages, openapi, participants, reports,
     resources, search, snooze, tags,
 };
 
@@ -54,11 +54,13 @@ impl Feature for ApiFeature {
             .merge(resources::routes())
             .merge(customers::routes())
             .merge(erasure::routes())
+            .merge(holds::routes())
+            .merge(contact_export::routes())
             .merge(reports::routes())
             .merge(on_both_listeners())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin::routes().routes(routes!(health::metrics))
+        admin::routes().merge(contact_export::admin_routes()).routes(routes!(health::metrics))
     }
 }

@@ -34,12 +34,14 @@
 mod access;
 pub mod admin;
 mod contact_changes;
+pub mod contact_export;
 pub mod conversations;
 pub mod customers;
 pub mod erasure;
 mod feature;
 pub mod handling;
 pub mod health;
+pub mod holds;
 pub mod me;
 pub mod mentions;
 pub mod messages;

@@ -188,6 +188,8 @@ pub(crate) async fn build_report(
         };
         return Ok(axum::Json(report).into_response());
     }
+    let period = format!("{from_ms}..{until_ms}");
+    state.audit_change(identity, "export_report", period).await?;
     let text = to_csv(&rows).map_err(|_| Problem::internal())?;
     Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }

@@ -17,7 +17,7 @@ use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::channels::{ChannelAddress, SUBJECT};
+use routing::channels::{ChannelAddress, SUBJECT, TRANSCRIPT_OF};
 use routing::command::{Command, Value as AttributeValue};
 use routing::ids::{AgentId, Channel, ConversationId};
 use routing::limits::BODY_MAX_BYTES;
@@ -91,6 +91,9 @@ pub async fn export(
     QueryParams(ExportParams { format }): QueryParams<ExportParams>,
 ) -> Result<Response, Problem> {
     let view = state.authorize_read(&identity, conversation).await?;
+    if identity.customer().is_none() {
+        state.audit_change(&identity, "export_conversation", conversation).await?;
+    }
     let export = ConversationExport {
         conversation: state.render_conversation(&identity, &view),
         entries: all_entries(&state, &identity, conversation).await?,
@@ -194,12 +197,18 @@ pub async fn mail(
         conversation: start.conversation,
         channel: start.channel,
         customer: start.customer,
-        attributes: [(SUBJECT.to_owned(), AttributeValue::Text(name))].into(),
+        attributes: [
+            (SUBJECT.to_owned(), AttributeValue::Text(name)),
+            (TRANSCRIPT_OF.to_owned(), AttributeValue::Text(conversation.to_string())),
+        ]
+        .into(),
         queue,
         body: Text::plain(text).into(),
         reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
+    // The audit log cannot be erased, so it does not get the address. The new conversation has it.
+    state.audit_change(&identity, "email_transcript", conversation).await?;
     state.submit(&identity, key, command).await
 }
 
@@ -326,6 +335,7 @@ impl ConversationExport {
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
+                EntryContent::Redacted { of, .. } => format!("* entry {of} was redacted"),
                 EntryContent::Unknown => continue,
             };
             // Indent continuation lines, so that a message cannot forge a line from another participant.

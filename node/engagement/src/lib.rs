@@ -33,6 +33,7 @@ pub mod conversions;
 pub mod export;
 mod feature;
 pub mod integrations;
+pub mod redact;
 pub mod sidebar;
 pub mod surveys;
 #[cfg(test)]

@@ -345,6 +345,20 @@ impl Engine {
         found
     }
 
+    /// Returns the tenants of the shards that this node leads, each with a reference to its encryption keys. The
+    /// reference points elsewhere after every erasure or purge.
+    pub fn led_tenant_keys(&self) -> Vec<(TenantId, std::sync::Weak<routing::keys::Keys>)> {
+        let mut found = Vec::new();
+        for (shard, state) in self.inner.replicas.states() {
+            let leadership = self.inner.shards.leadership(shard);
+            if leadership.is_some_and(|leadership| leadership.borrow().ready) {
+                let state = state.read();
+                found.extend(state.tenants().map(|(id, tenant)| (id, Arc::downgrade(tenant.keys()))));
+            }
+        }
+        found
+    }
+
     /// Runs a query on a local replica, or on the shard's leader, and returns its output.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ pub struct FeedEvent {
     pub id: String,
     /// The tenant's path, `/v1/admin/tenants/{tenant}`.
     pub source: String,
-    /// The event type: `conversation.started`, `conversation.erased`, `conversation.` followed by the kind of a
+    /// The event type: `conversation.started`, `conversation.erased`, `conversation.redacted`, `conversation.` followed by the kind of a
     /// transcript entry, `agent.presence`, `customer.changed`, `resource.changed` or `policy.changed`.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
@@ -96,6 +96,11 @@ impl Feed {
                 let data = json!(shown);
                 let kind = data["content"]["kind"].as_str().unwrap_or("entry");
                 (format!("conversation.{kind}"), conversation.to_string(), data)
+            }
+            FeedItem::Redacted { conversation, .. } => {
+                let entry = record.entry.as_ref();
+                let data = json!(entry.and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff)));
+                ("conversation.redacted".to_owned(), conversation.to_string(), data)
             }
             FeedItem::Presence { agent, presence } => (
                 "agent.presence".to_owned(),

@@ -23,18 +23,20 @@ mod files;
 mod leader;
 mod logs;
 mod page;
+mod privacy;
 mod replica;
 mod reports;
 mod resources;
 mod search;
 mod settings;
+mod transcript;
 
 use std::collections::BTreeMap;
 
 use routing::event::{ConversationView, Entry};
 use routing::files::Blob;
-use routing::ids::{AgentId, Millis, SkillName};
-use routing::keys::Seed;
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, SkillName};
+use routing::keys::{Seed, Slot};
 use routing::resources::{ResourceId, ResourceVersion};
 use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
@@ -54,6 +56,7 @@ pub use crate::query::files::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
 pub use crate::query::page::*;
+pub use crate::query::privacy::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
 pub use crate::query::resources::*;
@@ -245,6 +248,12 @@ queries! {
         Wallboard: Plain -> Box<WallboardSnapshot>,
         Feedback: Plain -> FeedbackPage,
         Usage: Plain -> routing::quotas::StateUsage,
+        ContactIds: Plain -> Vec<CustomerId>,
+        DerivedConversations: Plain -> Vec<ConversationId>,
+        EntryVersion: Plain -> Option<(Entry, Option<Slot>)>,
+        ErasedFiles: Plain -> ErasedFilesPage,
+        Holds: Plain -> Vec<HoldRecord>,
+        IsHeld: Plain -> bool,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -12,6 +12,7 @@ pub mod commands;
 pub mod credentials;
 pub mod members;
 pub mod message_text;
+pub mod privacy;
 pub mod reads;
 pub mod receipt;
 pub mod redact_errors;

@@ -7,7 +7,7 @@ use engine::{AppState, Engine, Feature};
 use runtime::config::FileSettings;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::{FileService, orphans, routes};
+use crate::{FileService, erased, orphans, routes};
 
 /// The node feature that provides file attachments.
 pub struct FilesFeature {
@@ -41,6 +41,11 @@ impl Feature for FilesFeature {
             .workers()
             .spawn_with("tenant_files", arguments.clone(), |(engine, files)| {
                 crate::deleted_tenants::run(engine, files)
+            });
+        engine
+            .workers()
+            .spawn_with("erased_files", arguments.clone(), |(engine, files)| {
+                erased::run(engine, files)
             });
         engine
             .workers()

@@ -36,6 +36,7 @@
 //! the `engine` crate stores the parts that stay in the cluster.
 
 mod deleted_tenants;
+pub mod erased;
 mod feature;
 pub mod orphans;
 pub mod routes;

@@ -15,6 +15,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::query::{self, FileState};
 use engine::secrets::Unsealer;
+use engine::service::privacy::must_not_be_held;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::signed::{SignedToken, tenant_of};
@@ -25,6 +26,7 @@ use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
 use routing::command::Command;
 use routing::files::{Blob, FileHead, Upload, parts};
+use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, TenantId};
 use routing::limits::{FILE_MAX_BYTES, FILE_PART_MAX_BYTES};
 use runtime::clock;
@@ -296,7 +298,7 @@ pub async fn store_attachment(
 /// Deletes an upload that can never be finished, either because it was rejected or because the client never received
 /// its ID.
 async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
-    let command = Command::RemoveFile { file, bytes: 0 };
+    let command = Command::RemoveFile { file };
     if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
         tracing::debug!(%file, why = problem.detail, "failed to delete an aborted upload; it expires after a day");
     }
@@ -805,6 +807,7 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
 ///
 /// - 403 `forbidden` if the file is finished and the caller is not a supervisor.
 /// - 404 `unknown_file` if the file does not exist or is not visible to the caller.
+/// - 409 `legal_hold` if the file's conversation is under a legal hold.
 /// - 503 `file_store_unavailable` if the object store is unavailable.
 #[utoipa::path(
     delete, path = "/v1/files/{file}", tag = "files",
@@ -817,37 +820,57 @@ pub async fn remove(
     Caller(identity): Caller,
     PathParams(file): PathParams<FileId>,
 ) -> Result<Response, Problem> {
-    let (whose, bytes) = match find(&state, identity.tenant, file).await? {
+    match find(&state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => {
-            let whose = FileRef {
-                tenant: identity.tenant,
-                conversation: upload.conversation,
-                file,
-            };
             // Only a fully received upload can have been copied to the object store.
-            ((upload.received == upload.bytes).then_some(whose), 0)
+            if upload.received == upload.bytes {
+                let whose = FileRef {
+                    tenant: identity.tenant,
+                    conversation: upload.conversation,
+                    file,
+                };
+                remove_object(&state, &whose).await?;
+            }
+            let command = Command::RemoveFile { file };
+            let _ = state.submit(&identity, RequestKey::own(), command).await?;
         }
         FileState::Uploading(_) => return Err(unknown()),
         FileState::Whole(_) => {
             let head = visible_file(&state, &identity, file).await?;
             identity.require(Permission::DataErase)?;
-            if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
-                return Err(no_store());
-            }
-            // A file in the object store does not count toward the cluster's storage quota.
-            let bytes = if head.elsewhere { 0 } else { head.bytes };
-            (Some(file_owner(identity.tenant, &head)), bytes)
+            delete_file(&state, &identity, &head).await?;
         }
-    };
+    }
+    Ok(with_tus_headers(StatusCode::NO_CONTENT, []))
+}
+
+/// Deletes a finished file on behalf of `identity`, and records that in the audit log. It does not check access.
+///
+/// # Errors
+///
+/// Returns `legal_hold` if the file's conversation is held, and `file_store_unavailable` if the object store is
+/// unavailable. Also fails if the cluster is unavailable.
+pub async fn delete_file(state: &AppState, identity: &Identity, head: &FileHead) -> Result<(), Problem> {
+    must_not_be_held(state, identity.tenant, &[HoldTarget::Conversation(head.conversation)]).await?;
+    if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
+        return Err(no_store());
+    }
     // Delete the object first, so that the request can be retried if that fails. The store may also hold a copy of a
     // file that stayed in the cluster because the write timed out.
-    if let (Some(store), Some(whose)) = (&state.extension::<Arc<FileService>>().store, whose) {
-        let removed = store.remove(&whose).await;
-        removed.map_err(|error| store_unavailable(&format!("{error:#}")))?;
-    }
-    let command = Command::RemoveFile { file, bytes };
-    let _ = state.submit(&identity, RequestKey::own(), command).await?;
-    Ok(with_tus_headers(StatusCode::NO_CONTENT, []))
+    remove_object(state, &file_owner(identity.tenant, head)).await?;
+    let command = Command::DeleteFile {
+        file: head.into(),
+        by: identity.principal(),
+    };
+    state.submit(identity, RequestKey::own(), command).await.map(drop)
+}
+
+async fn remove_object(state: &AppState, whose: &FileRef) -> Result<(), Problem> {
+    let Some(store) = &state.extension::<Arc<FileService>>().store else {
+        return Ok(());
+    };
+    let removed = store.remove(whose).await;
+    removed.map_err(|error| store_unavailable(&format!("{error:#}")))
 }
 
 #[cfg(test)]

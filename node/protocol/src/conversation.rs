@@ -266,6 +266,13 @@ pub enum EntryContent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reply_to: Option<String>,
     },
+    /// An earlier entry was redacted. Clients must replace their copy of it. A redacted file becomes a message.
+    Redacted {
+        /// The sequence number of the redacted entry.
+        of: Seq,
+        /// The new body of the redacted entry.
+        replacement: Text,
+    },
     /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
@@ -296,6 +303,10 @@ impl TranscriptEntry {
                 reason: viewer.leave_reason(reason).cloned(),
             },
             EntryKind::TookOver { agent } => EntryContent::TookOver { agent: *agent },
+            EntryKind::Redacted { of, replacement, .. } => EntryContent::Redacted {
+                of: *of,
+                replacement: replacement.into(),
+            },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
             EntryKind::Paused => EntryContent::Paused,
             EntryKind::Resumed => EntryContent::Resumed,

@@ -20,6 +20,7 @@ mod participants;
 mod permissions;
 mod policy;
 mod policy_edit;
+mod privacy;
 mod resources;
 mod roles;
 mod scoping;

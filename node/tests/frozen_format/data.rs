@@ -116,7 +116,7 @@ fn add_row_keys(all: &mut Description) {
         name: "hello".to_owned(),
     };
     let keys = [
-        (tables::ADDRESSES, tables::address_key(TENANT, &channel, "+1", 5, 6)),
+        (tables::ADDRESSES, tables::address_key(TENANT, &Default::default(), &channel, "+1", 5, 6)),
         (tables::AUDIT, tables::feed_key(TENANT, 5)),
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),
@@ -129,6 +129,9 @@ fn add_row_keys(all: &mut Description) {
         (tables::FILE_PARTS, tables::part_key(TENANT, file, 5)),
         (tables::PRESENCES, tables::presence_key(TENANT, 5, AgentId(6), 7)),
         (tables::REPORTS, tables::report_key(TENANT, 5, 6, 7)),
+        (tables::REPLACEMENTS, tables::replacement_key(TENANT, conversation, 5)),
+        (tables::STORED_FILES, tables::child_key(TENANT, conversation, 4)),
+        (tables::DERIVED, tables::child_key(TENANT, conversation, 3)),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);

@@ -14,7 +14,7 @@ const PAUSE_MAX_MS = 3000;
 const ENTRIES_KEPT = 300;
 const COMMAND_MAX_BYTES = 2 ** 20 - 256; // a frame has 1 MiB
 
-/** A name for what belongs to one bearer of tokens. Nothing is checked here: the node does that. */
+/** A storage key for the token's bearer. Only the node verifies it. */
 function bearer(token) {
   try {
     const payload = token.split(".")[1].replaceAll("-", "+").replaceAll("_", "/");
@@ -139,7 +139,7 @@ export class Connection {
 
   // ---- leaving and coming back
 
-  /** The page is left. It may be kept for the Back button, with all that it knows; another page may go on with its commands. */
+  /** The page is left, but may be kept for the Back button. */
   left() {
     this.saveEntries();
     this.record ??= sessionStorage.getItem(this.key);
@@ -169,7 +169,7 @@ export class Connection {
     if (!this.ended) this.on.status("connecting");
   }
 
-  /** Somebody looks, or the network is back: this is no time to wait for a timer, or for a line that may be dead. */
+  /** The page or the network is back: check the connection now. */
   wake() {
     if (this.ended || this.record !== undefined) return;
     this.asleep = false;
@@ -307,7 +307,7 @@ export class Connection {
     this.token = await this.on.renew();
   }
 
-  /** Gets the next token while this one is still good: for requests of the page, and so that the connection begins anew at once. */
+  /** Gets the next token before this one expires. */
   renewBefore(leftMs) {
     this.forgetRenewal?.();
     // What fails is tried again when the token has ended.
@@ -327,7 +327,7 @@ export class Connection {
     this.answerBy = Infinity;
   }
 
-  /** Whether the line is dead. A late look proves nothing by itself: only a question without an answer does, or silence where the node speaks. */
+  /** Whether the line is dead. A late timer alone proves nothing. */
   look() {
     if (!this.socket) return;
     const now = performance.now();
@@ -420,6 +420,10 @@ export class Connection {
       this.write(0, { type: "follow", conversation: frame.conversation, cursor: have });
       return;
     }
+    const { of, replacement: body } = frame.content;
+    const old = body && entries.find(({ seq }) => seq === of);
+    if (old) old.content = { ...old.content, kind: old.content.author ? "message" : old.content.kind, name: "", body };
+    delete frame.content.replacement;
     entries.push(frame);
     if (!this.entries.has(frame.conversation)) this.entries.set(frame.conversation, entries);
     this.saveSoon();

@@ -186,6 +186,7 @@ const en = {
 
   events: {
     joined: (who) => `${who} joined`,
+    redacted: () => "An entry was redacted",
     took_over: (who) => `${who} took over`,
     left: (who, why) => `${who} left${why ? ` (${why})` : ""}`,
     moved: (queue) => `Moved to ${queue}`,
@@ -386,6 +387,7 @@ const ja = {
 
   events: {
     joined: (who) => `${who}が参加しました`,
+    redacted: () => "内容が削除されました",
     took_over: (who) => `${who}が引き継ぎました`,
     left: (who, why) => `${who}が退出しました${why ? `（${why}）` : ""}`,
     moved: (queue) => `${queue}に移りました`,

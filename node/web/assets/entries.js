@@ -37,6 +37,7 @@ export class Entries {
       resumed: events.resumed,
       closed: ({ outcome }) => events.closed(plainly(outcome)),
       reopened: events.reopened,
+      redacted: events.redacted,
       participant_joined: (one) => withRole(events.joined(agent(one.agent)), one.as_role),
       participant_left: (one) => withRole(events.left(agent(one.agent)), one.as_role),
       scheduled: ({ at_ms, agent: who }) => events.scheduled(clock(at_ms, say.code), who && agent(who)),

@@ -2,9 +2,9 @@ const PAGE = 200;
 const NEAR_PX = 60; // so near to its end the list follows what comes
 
 export class Transcript {
-  /** `list` is filled; it stands alone in a `.transcript`, which scrolls. `make(entry)` gives an element; it is asked again when `key(entry)` has changed. */
+  /** Fills `list`, whose parent scrolls. `make(entry)` runs again when `key(entry)` or the content changes. */
   constructor(list, { key, make }) {
-    // Its scrollTop is 0 at the end, and less further up: the browser itself keeps the end in sight when the room changes.
+    // scrollTop is 0 at the end, so the browser keeps the end in sight.
     const area = list.parentElement;
     Object.assign(this, { list, area, key, make });
     this.which = null;
@@ -30,10 +30,10 @@ export class Transcript {
     this.tail.forEach((item) => item.remove());
     for (const one of this.made) {
       const key = this.key(one.entry);
-      if (key === one.key) continue;
+      if (key === one.key && one.content === one.entry.content) continue;
       const item = this.make(one.entry);
       one.item.replaceWith(item);
-      Object.assign(one, { key, item });
+      Object.assign(one, { key, item, content: one.entry.content });
     }
     const more = entries.slice(this.from + this.made.length).map((entry) => this.one(entry));
     this.made.push(...more);
@@ -46,7 +46,7 @@ export class Transcript {
       if (Math.abs(moved) > 1) area.scrollTop += moved;
       return;
     }
-    // What has been read long ago goes from the page, as if it had been loaded now.
+    // Remove old entries from the page.
     if (this.made.length > 2 * PAGE) {
       const gone = this.made.splice(0, this.made.length - PAGE);
       gone.forEach(({ item }) => item.remove());
@@ -63,13 +63,13 @@ export class Transcript {
 
   toEnd() {
     const { area } = this;
-    // What is hidden cannot be scrolled, and would come back where it was; put in anew, it has forgotten that.
+    // A hidden area cannot be scrolled. Inserting it again resets it.
     if (!area.clientHeight) area.parentNode.insertBefore(area, area.nextSibling);
     else if (area.scrollTop) area.scrollTop = 0;
   }
 
   one(entry) {
-    return { entry, key: this.key(entry), item: this.make(entry) };
+    return { entry, content: entry.content, key: this.key(entry), item: this.make(entry) };
   }
 
   further() {

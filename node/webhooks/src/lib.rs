@@ -49,7 +49,7 @@ mod tests;
 pub use self::feature::WebhooksFeature;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -63,6 +63,7 @@ use policy::resources::{Resource, Secret, Webhook};
 use runtime::egress::Egress;
 use routing::command::Command;
 use routing::ids::Millis;
+use routing::keys::Keys;
 use routing::resources::Checkpoint;
 use runtime::clock::now_ms;
 use runtime::metrics;
@@ -285,6 +286,7 @@ pub async fn deliver(
             destination,
             deliveries: DeliveryQueue::new(progress),
             recent: RecentMessages::default(),
+            keys: pages.keys(),
             revision: checkpoint.revision,
             checkpointed_at: Instant::now(),
             reported: Instant::now(),
@@ -315,6 +317,8 @@ struct DeliveryLoop<'a> {
     destination: &'a dyn Destination,
     deliveries: DeliveryQueue,
     recent: RecentMessages,
+    /// The encryption keys with which the queued events were read.
+    keys: Weak<Keys>,
     /// The revision of the checkpoint as this loop last read or wrote it.
     revision: u64,
     checkpointed_at: Instant,
@@ -351,6 +355,7 @@ impl DeliveryLoop<'_> {
             }
             if !is_stopping {
                 self.read_feed().await?;
+                self.reload_after_erasure().await?;
                 let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next(now_ms())).collect();
                 if !due.is_empty() && !self.destination.is_idempotent() {
                     // Record these as in flight first, so that a new leader knows that they may have been sent.
@@ -373,6 +378,29 @@ impl DeliveryLoop<'_> {
             }
             if checkpoint(self.subscription).is_none_or(|now| now.revision != self.revision) {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Reads the queued events again if data was erased or redacted since they were read, so that the old content is
+    /// neither sent nor kept in memory.
+    async fn reload_after_erasure(&mut self) -> anyhow::Result<()> {
+        loop {
+            let keys = self.pages.keys();
+            if self.keys.ptr_eq(&keys) {
+                return Ok(());
+            }
+            self.keys = keys;
+            for old in self.deliveries.queued() {
+                match self.pages.at(old.number).await? {
+                    Some(new) if new.kind == old.kind || self.destination.wants(&new) => self.deliveries.replace(new),
+                    Some(_) => self.deliveries.discard(&old, false),
+                    None => self.deliveries.discard(&old, true),
+                }
+            }
+            for old in std::mem::take(&mut self.recent.events) {
+                let new = self.pages.at(old.number).await?;
+                self.recent.events.extend(new);
             }
         }
     }

@@ -187,6 +187,14 @@ impl FeedCache {
         Ok(events.into_iter().find(|event| event.number == number))
     }
 
+    /// Returns a reference to the tenant's encryption keys. It points elsewhere after every erasure or redaction, which
+    /// makes events that were read earlier stale.
+    pub(crate) fn keys(&self) -> Weak<Keys> {
+        let state = self.state.read();
+        let tenant = state.tenant(self.feed.tenant);
+        tenant.map_or_else(Weak::new, |tenant| Arc::downgrade(tenant.keys()))
+    }
+
     async fn page(&self, begin: u64) -> io::Result<(u64, CachedPage)> {
         let (keys, (first, last)) = {
             let state = self.state.read();

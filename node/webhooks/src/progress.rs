@@ -177,6 +177,31 @@ impl DeliveryQueue {
         }
     }
 
+    /// Returns the undelivered events, oldest first.
+    pub fn queued(&self) -> Vec<Arc<OutboundEvent>> {
+        let numbers = self.kept.open.keys();
+        numbers.filter_map(|number| self.events.get(number)).cloned().collect()
+    }
+
+    /// Replaces the content of a queued event, and keeps its retry state.
+    pub fn replace(&mut self, event: Arc<OutboundEvent>) {
+        // The subject changes if it was the ID of an erased customer.
+        self.unload(event.number);
+        let line = self.lines.entry(event.subject.clone()).or_default();
+        line.insert(line.partition_point(|number| *number < event.number), event.number);
+        self.events.insert(event.number, event);
+    }
+
+    /// Removes a queued event without delivering it. `is_missed` is `true` if it expired from the feed, and `false` if
+    /// the destination no longer wants it. The outcome of an attempt in flight is ignored.
+    pub fn discard(&mut self, event: &OutboundEvent, is_missed: bool) {
+        self.close(event.number);
+        self.sending.remove(&event.number);
+        self.kept.leaving.remove(&event.number);
+        self.kept.missed += u64::from(is_missed);
+        self.changed = true;
+    }
+
     /// Skips events that expired from the feed before they were read, and counts them as missed. `first` is the
     /// sequence number of the oldest event still in the feed.
     pub fn skip_to(&mut self, first: u64) {
@@ -248,6 +273,10 @@ impl DeliveryQueue {
     pub fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
         self.sending.remove(&number);
         self.kept.leaving.remove(&number);
+        if !self.kept.open.contains_key(&number) {
+            // The event was discarded while it was in flight.
+            return;
+        }
         self.changed = true;
         let trouble = self.kept.open.get(&number).cloned().flatten();
         match outcome {
@@ -301,6 +330,10 @@ impl DeliveryQueue {
 
     fn close(&mut self, number: u64) {
         self.kept.open.remove(&number);
+        self.unload(number);
+    }
+
+    fn unload(&mut self, number: u64) {
         if let Some(event) = self.events.remove(&number)
             && let Some(line) = self.lines.get_mut(&event.subject)
         {
@@ -381,6 +414,21 @@ mod tests {
         std::iter::from_fn(|| all.next(now_ms))
             .map(|event| event.number)
             .collect()
+    }
+
+    #[test]
+    fn replaced_events_keep_their_order_and_discarded_ones_are_not_retried() {
+        let mut all = with(&[(1, "hana"), (2, "hana"), (3, "b")]);
+        assert_eq!(due(&mut all, 0), [1, 3]);
+        all.replace(event(1, ""));
+        all.replace(event(2, ""));
+        all.discard(&event(3, "b"), false);
+        assert!(all.queued().iter().all(|event| event.subject.is_empty()));
+        assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
+        all.record_outcome(3, DeliveryOutcome::Rejected("400".to_owned()), 0);
+        all.record_outcome(1, DeliveryOutcome::Delivered, 0);
+        assert_eq!(due(&mut all, HOUR_MS), [2]);
+        assert_eq!(all.checkpoint().open.len(), 1);
     }
 
     #[test]

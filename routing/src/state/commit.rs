@@ -103,6 +103,7 @@ impl Tenant {
         if let Some(bytes) = changes.files_bytes {
             self.stored.files_bytes = bytes;
         }
+        self.update_holds(changes.hold, &events);
         for change in changes.keys {
             self.stored.change_keys(change);
         }

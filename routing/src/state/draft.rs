@@ -15,6 +15,7 @@ use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
 use crate::command::Principal;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
+use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
 use crate::known_bugs;
 use crate::rejection::Rejection;
@@ -68,6 +69,8 @@ pub(crate) struct Changes {
     pub(super) files_bytes: Option<u64>,
     pub(super) quotas: Option<crate::quotas::StateQuotas>,
     pub(super) keys: Vec<KeyChange>,
+    /// The legal hold that was placed, updated or (if `None`) released.
+    pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,

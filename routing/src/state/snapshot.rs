@@ -25,6 +25,7 @@ use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
 use crate::files::Upload;
+use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
 use crate::json_encoding;
 use crate::keys::Keys;
@@ -63,6 +64,7 @@ struct TenantHeader {
     turns: Arc<RotationState>,
     feed: Arc<FeedCount>,
     audit: Arc<AuditChain>,
+    holds: Arc<BTreeMap<HoldTarget, Hold>>,
     uploads: Arc<BTreeMap<FileId, Upload>>,
     files_bytes: u64,
     quotas: crate::quotas::StateQuotas,
@@ -118,6 +120,7 @@ impl CapturedState {
                 turns: stored.turns.clone(),
                 feed: stored.feed.clone(),
                 audit: stored.audit.clone(),
+                holds: stored.holds.clone(),
                 uploads: stored.uploads.clone(),
                 files_bytes: stored.files_bytes,
                 quotas: stored.quotas,
@@ -140,6 +143,7 @@ impl CapturedState {
             })?;
             out.rows(&stored.resources)?;
             out.frame(&stored.keys.erasure_count)?;
+            out.frame(&(stored.keys.hash_key, &stored.keys.redacted))?;
             stored.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
@@ -419,10 +423,13 @@ impl FrameReader<'_> {
 
     fn keys(&mut self, count: u64) -> io::Result<Keys> {
         let erasure_count = self.frame()?;
+        let (hash_key, redacted) = self.frame()?;
         let seeds: io::Result<BTreeMap<_, _>> = (0..count).map(|_| self.frame()).collect();
         Ok(Keys {
             seeds: seeds?,
             erasure_count,
+            hash_key,
+            redacted,
         })
     }
 
@@ -444,6 +451,7 @@ impl FrameReader<'_> {
             turns: header.turns,
             feed: header.feed,
             audit: header.audit,
+            holds: header.holds,
             uploads: header.uploads,
             files_bytes: header.files_bytes,
             quotas: header.quotas,

@@ -198,7 +198,42 @@ fn platform() -> impl Strategy<Value = Command> {
             sha256: [0; 32],
             elsewhere: false,
         }),
-        (file(), bytes()).prop_map(|(file, bytes)| Command::RemoveFile { file, bytes }),
+        file().prop_map(|file| Command::RemoveFile { file }),
+        (conversation(), file(), bytes(), any::<bool>()).prop_map(move |(conversation, file, bytes, erased)| {
+            let file = routing::files::StoredFile { conversation, file, bytes };
+            match erased {
+                true => Command::ReleaseFiles { files: vec![file] },
+                false => Command::DeleteFile { file, by: by() },
+            }
+        }),
+        (conversation(), proptest::option::of(customer()), any::<bool>()).prop_map(move |(id, customer, place)| {
+            use routing::holds::HoldTarget;
+            let target = customer.map_or(HoldTarget::Conversation(id), HoldTarget::Contact);
+            match place {
+                true => Command::PlaceHold {
+                    target,
+                    reason: "case 1".to_owned(),
+                    customers: Vec::new(),
+                    conversations: Vec::new(),
+                    by: by(),
+                },
+                false => Command::ReleaseHold { target, by: by() },
+            }
+        }),
+        (conversation(), 0u64..4, agent(), body()).prop_map(move |(conversation, seq, agent, body)| {
+            Command::Redact(Box::new(routing::command::Redaction {
+                conversation,
+                seq,
+                expected: None,
+                prev_for_customer: 0,
+                at_ms: 0,
+                kind: routing::command::RedactedKind::Note(agent),
+                body,
+                attributes: Default::default(),
+                archived_view: None,
+                by: by(),
+            }))
+        }),
         any::<[u8; 16]>().prop_map(|seed| Command::InitializeKeys { seed }),
         (conversation(), customer()).prop_map(move |(conversation, customer)| Command::Erase {
             conversations: vec![conversation],

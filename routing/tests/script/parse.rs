@@ -433,7 +433,7 @@ fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
 }
 
 /// Parses one step of a file upload: `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`,
-/// `upload 1 finish` or `upload 1 remove bytes=70000`.
+/// `upload 1 finish` or `upload 1 remove`.
 fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let file = FileId(args.next("file")?.parse()?);
     let did = args.next("begin, part, finish or remove")?;
@@ -459,7 +459,7 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
             sha256: [0; 32],
             elsewhere: false,
         },
-        _ => Command::RemoveFile { file, bytes },
+        _ => Command::RemoveFile { file },
     })
 }
 

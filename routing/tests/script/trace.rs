@@ -244,6 +244,7 @@ impl Names {
             EntryKind::Message { author, body } => format!("{} says \"{}\"", self.author(author), body.text),
             EntryKind::Note { by, body } => format!("{} notes \"{}\"", self.principal(by), body.text),
             EntryKind::Joined { agent } => format!("{} joined", self.a(*agent)),
+            EntryKind::Redacted { of, .. } => format!("entry {of} was redacted"),
             EntryKind::TookOver { agent } => format!("{} took over", self.a(*agent)),
             EntryKind::Left { agent, reason } => format!("{} left ({reason:?})", self.a(*agent)),
             EntryKind::Moved { queue } => format!("moved to {}", self.q(*queue)),
@@ -554,6 +555,9 @@ impl Names {
             Event::Customer(fact) => {
                 let (customer, by) = (&fact.customer.0, self.principal(&fact.by));
                 format!("customer {customer} updated by {by}: {:?}", fact.update)
+            }
+            Event::Derived { source, conversation } => {
+                format!("{} derives from {}", self.c(*conversation), self.c(*source))
             }
             Event::KeysChanged => "keys changed".to_owned(),
             Event::Erased { conversation } => format!("erased {}", self.c(*conversation)),

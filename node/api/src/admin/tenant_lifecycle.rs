@@ -151,6 +151,10 @@ pub async fn delete(
         let detail = "`confirm` must be the name of the tenant";
         return Err(Problem::unprocessable("confirmation_mismatch", detail));
     }
+    if !state.query(tenant, engine::query::Holds).await?.is_empty() {
+        let detail = "the tenant has legal holds; release them before deleting it";
+        return Err(Problem::new(StatusCode::CONFLICT, "legal_hold", detail));
+    }
     let by = crate::policy_versions::author_name(admin.within(tenant).principal());
     state
         .backend

@@ -142,10 +142,11 @@ impl Entries {
         let [from, until] =
             [self.after.saturating_add(1), u64::MAX].map(|seq| entry_key(replica.tenant, conversation, seq));
         let found = replica.scan(ENTRIES, &from, &until, self.limit.clamp(1, ENTRIES_PAGE_MAX))?;
+        let transcripts = replica.transcripts();
         let entries = found
             .iter()
-            .filter_map(|(_, row)| replica.decryptor.decrypt_for(conversation, row).transpose());
-        page_read(entries, self.limit).map_err(internal)
+            .filter_map(|(key, row)| transcripts.decode(conversation, key, row).transpose());
+        page_read(entries, self.limit)
     }
 }
 

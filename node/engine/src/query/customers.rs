@@ -229,6 +229,19 @@ impl CustomerRows<'_> {
         Ok(Some(profile))
     }
 
+    /// Returns `primary` and every customer ID that is merged into it, nearest first. Unlike a profile, the list is
+    /// not limited to [`MERGED_MAX`] IDs.
+    pub(crate) fn all_ids(&self, primary: CustomerId) -> io::Result<Vec<CustomerId>> {
+        let (mut seen, mut rest) = (BTreeSet::from([primary.clone()]), VecDeque::from([primary]));
+        let mut all = Vec::new();
+        while let Some(customer) = rest.pop_front() {
+            let others = self.facts(&customer)?.others.into_iter();
+            rest.extend(others.filter(|other| seen.insert(other.clone())));
+            all.push(customer);
+        }
+        Ok(all)
+    }
+
     /// Returns the newest conversation started by the customer with this ID.
     fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())
@@ -302,7 +315,7 @@ impl CustomerRows<'_> {
 
     /// Returns the contacts that currently have this address.
     pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
-        let key = |index| address_key(self.tenant, channel, address, index, 0);
+        let key = |index| address_key(self.tenant, self.decryptor.keys(), channel, address, index, 0);
         let mut whose = BTreeSet::new();
         self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.update {
             ContactUpdate::Address { theirs: true, .. } => _ = whose.insert(fact.customer),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, page_read};
 use super::replica::{Replica, internal};
-use crate::store::tables::{AUDIT, ENTRIES, FEED, entry_key, feed_key, read_plain};
+use crate::store::tables::{AUDIT, FEED, feed_key, read_plain};
 
 /// Returns a page of the event feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,9 +71,8 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
     let (at_ms, mut item, contact): (Millis, FeedItem, Option<CustomerNumber>) = read_plain(row).map_err(internal)?;
     let mut entry = None;
     match &mut item {
-        FeedItem::Entry { conversation, seq } => {
-            let key = entry_key(replica.tenant, *conversation, *seq);
-            entry = replica.conversation_row(*conversation, ENTRIES, &key)?;
+        FeedItem::Entry { conversation, seq } | FeedItem::Redacted { conversation, seq } => {
+            entry = replica.entry(*conversation, *seq)?;
         }
         FeedItem::Started {
             conversation, customer, ..

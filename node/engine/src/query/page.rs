@@ -52,6 +52,7 @@ impl Paged for Entry {
             EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => {
                 body.text.len()
             }
+            EntryKind::Redacted { replacement, .. } => replacement.text.len(),
             _ => 0,
         }
     }

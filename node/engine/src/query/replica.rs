@@ -3,16 +3,17 @@
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
-use routing::event::ConversationView;
-use routing::ids::{ConversationId, TenantId};
+use routing::event::{ConversationView, Entry};
+use routing::ids::{ConversationId, Seq, TenantId};
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::de::DeserializeOwned;
 
 use super::customers::CustomerRows;
+use super::transcript::Transcripts;
 use super::{AnyQuery, Query};
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{CLOSED, Decryptor, conversation_key};
+use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
 
 /// One tenant's state and stored rows on this node.
 ///
@@ -94,6 +95,22 @@ impl<'a> Replica<'a> {
         match self.with_tenant(|tenant| tenant.conversation(id))? {
             Some(view) => Ok(Some(view)),
             None => self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id)),
+        }
+    }
+
+    /// Returns one transcript entry, or `None` if it does not exist or is erased.
+    pub(super) fn entry(&self, id: ConversationId, seq: Seq) -> Result<Option<Entry>, EngineError> {
+        let key = entry_key(self.tenant, id, seq);
+        let row = self.get(ENTRIES, &key)?;
+        row.map_or(Ok(None), |row| self.transcripts().decode(id, &key, &row))
+    }
+
+    pub(super) fn transcripts(&self) -> Transcripts<'_> {
+        Transcripts {
+            rows: self.rows,
+            decryptor: &self.decryptor,
+            shard: self.shard,
+            tenant: self.tenant,
         }
     }
 

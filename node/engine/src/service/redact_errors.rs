@@ -161,6 +161,11 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::AppendFile { .. }
         | Command::FinishFile { .. }
         | Command::RemoveFile { .. }
+        | Command::DeleteFile { .. }
+        | Command::ReleaseFiles { .. }
+        | Command::Redact(_)
+        | Command::PlaceHold { .. }
+        | Command::ReleaseHold { .. }
         | Command::InitializeKeys { .. }
         | Command::SetQuotas { .. }
         | Command::DeleteTenant

@@ -1,6 +1,7 @@
 //! Adapts the routing state to the cluster's state machine interface. Applying commands produces receipts, rows for the
 //! row store and events for the shard's supervisor.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use routing::event::{
     AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
 };
 use routing::feed::FeedItem;
-use routing::files::parts;
+use routing::files::{StoredFile, parts};
 use routing::ids::TenantId;
 use routing::keys::KeyPath;
 use routing::rejection::Rejection;
@@ -28,8 +29,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::applied_events::EventFeed;
 use super::log_codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
-    RESOURCES, address_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
+    REPLACEMENTS, RESOURCES, STORED_FILES, address_key, child_key, replacement_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
     presence_key, report_key, resource_key, visit_key,
 };
 
@@ -174,12 +175,26 @@ impl RowWriter<'_> {
         for TenantEvent { tenant, event } in events {
             let tenant = *tenant;
             match event {
-                Event::Entry(entry) => {
-                    let sealed = self.encrypt(tenant, KeyPath::conversation(entry.conversation), entry);
-                    // Run tables do not support deleting single rows.
-                    if sealed.is_some() {
-                        self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
+                Event::Entry(entry) => self.entry(tenant, entry),
+                Event::Redacted {
+                    entry,
+                    slot,
+                    archived_view,
+                } => {
+                    let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
+                    self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
+                    let view = archived_view.as_ref();
+                    let view = view.and_then(|view| codec::decode::<ConversationView>(&view.0, ROW_VALUE_MAX_BYTES).ok());
+                    if let Some(view) = view.filter(|view| view.conversation == entry.conversation) {
+                        self.closed(tenant, &view);
                     }
+                }
+                Event::Derived { source, conversation } => {
+                    let key = child_key(tenant, *source, conversation.0);
+                    self.put(DERIVED, key, Some(plain(conversation)));
+                }
+                Event::FileDeleted(stored) => {
+                    self.put(STORED_FILES, child_key(tenant, stored.conversation, stored.file.0), None);
                 }
                 // The archived view is final. It includes changes that emit no view, such as a note after closing.
                 Event::Archived { view, .. } => self.closed(tenant, view),
@@ -215,6 +230,8 @@ impl RowWriter<'_> {
                 Event::File(head) => {
                     let sealed = self.encrypt(tenant, KeyPath::conversation(head.conversation), head);
                     self.put(FILES, file_key(tenant, head.file), sealed);
+                    let key = child_key(tenant, head.conversation, head.file.0);
+                    self.put(STORED_FILES, key, Some(plain(&StoredFile::from(&**head))));
                 }
                 Event::FileRemoved { file, bytes } => {
                     for offset in parts(*bytes) {
@@ -228,6 +245,25 @@ impl RowWriter<'_> {
                 }
                 _ => {}
             }
+        }
+    }
+
+    fn entry(&mut self, tenant: TenantId, entry: &Entry) {
+        let place = match entry.kind.is_redactable() {
+            true => KeyPath::message(entry.conversation, entry.seq),
+            false => KeyPath::conversation(entry.conversation),
+        };
+        let mut stored = Cow::Borrowed(entry);
+        if matches!(entry.kind, EntryKind::Redacted { .. })
+            && let EntryKind::Redacted { replacement, .. } = &mut stored.to_mut().kind
+        {
+            // Readers fill in the current text, so that a second redaction leaves no copy here.
+            replacement.text.clear();
+        }
+        let sealed = self.encrypt(tenant, place, &*stored);
+        // Run tables do not support deleting single rows.
+        if sealed.is_some() {
+            self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
         }
     }
 
@@ -273,7 +309,7 @@ impl RowWriter<'_> {
                     }
                     if let ContactUpdate::Address { channel, address, .. } = &fact.update {
                         let sealed = self.encrypt(tenant, KeyPath::customer(number(&fact.customer)), fact);
-                        self.put(ADDRESSES, address_key(tenant, channel, address, index, place), sealed);
+                        self.put(ADDRESSES, address_key(tenant, of.keys(), channel, address, index, place), sealed);
                     }
                 }
                 _ => {}

@@ -12,8 +12,7 @@
 //! The nonce is fixed, so all replicas write the same bytes. With this cipher, nonce reuse reveals only whether two
 //! rows are equal.
 
-use std::cell::RefCell;
-use std::collections::hash_map::Entry;
+use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
@@ -25,7 +24,7 @@ use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
-use routing::keys::{CustomerNumber, KeyPath, Keys, Seed};
+use routing::keys::{CustomerNumber, KeyPath, Keys, Seed, Slot};
 use routing::resources::ResourceId;
 use runtime::limits::CIPHER_CACHE_MAX;
 use serde::Serialize;
@@ -59,6 +58,14 @@ pub const FILES: u8 = 8;
 pub const FILE_PARTS: u8 = 9;
 /// The table of feedback. It maps `(tenant, conversation, number)` to a rating, survey response or order.
 pub const FEEDBACK: u8 = 10;
+/// The replacements of redacted transcript entries. It maps `(tenant, conversation, slot)` to an entry.
+pub const REPLACEMENTS: u8 = 20;
+/// The unencrypted list of finished files, used to delete them after an erasure. It maps `(tenant, conversation, file)`
+/// to a [`routing::files::StoredFile`].
+pub const STORED_FILES: u8 = 21;
+/// The index of conversations that copy or quote another one. It maps `(tenant, source, conversation)` to the
+/// conversation's ID.
+pub const DERIVED: u8 = 22;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
@@ -143,9 +150,9 @@ pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: Conve
 }
 
 /// Returns the key of an address update in [`ADDRESSES`]. `place` is the event's position in log entry `index`.
-pub fn address_key(tenant: TenantId, channel: &Channel, address: &str, index: u64, place: u32) -> Vec<u8> {
+pub fn address_key(tenant: TenantId, keys: &Keys, channel: &Channel, address: &str, index: u64, place: u32) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
-    key.extend(Keys::address(&channel.0, address).to_be_bytes());
+    key.extend(keys.address(&channel.0, address).to_be_bytes());
     key.extend(index.to_be_bytes());
     key.extend(place.to_be_bytes());
     key
@@ -180,6 +187,18 @@ pub fn feedback_key(tenant: TenantId, (conversation, number): (ConversationId, u
 pub fn entry_key(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Vec<u8> {
     let mut key = conversation_key(tenant, conversation);
     key.extend_from_slice(&seq.to_be_bytes());
+    key
+}
+
+/// Returns the key of a redacted entry's replacement in [`REPLACEMENTS`].
+pub fn replacement_key(tenant: TenantId, conversation: ConversationId, slot: Slot) -> Vec<u8> {
+    entry_key(tenant, conversation, slot.into())
+}
+
+/// Returns the key of a conversation's file in [`STORED_FILES`], or of a conversation derived from it in [`DERIVED`].
+pub fn child_key(tenant: TenantId, conversation: ConversationId, child: u128) -> Vec<u8> {
+    let mut key = conversation_key(tenant, conversation);
+    key.extend_from_slice(&child.to_be_bytes());
     key
 }
 
@@ -235,13 +254,22 @@ impl Cipher {
     }
 }
 
-/// Encrypts rows and caches recently used ciphers. Each cipher takes 700 bytes, so they are boxed to keep the hash
-/// map's unused capacity small.
+/// Returns the cipher for the key at `leaf`, or `None` if it was erased. `group` is the seed of [`KeyPath::group`], which
+/// saves most of the derivation. It is `None` after a redaction has split the group, or after an erasure.
+fn cipher(keys: &Keys, group: Option<Seed>, leaf: KeyPath) -> Option<Cipher> {
+    let key = match group {
+        Some(seed) => leaf.group().derive(seed, leaf),
+        None => keys.key(leaf)?,
+    };
+    Some(Cipher::new(&key))
+}
+
+/// Encrypts rows and caches the seeds of recently used conversations and customers.
 #[derive(Default)]
-pub struct Encryptor(HashMap<(TenantId, KeyPath), Box<Cipher>>);
+pub struct Encryptor(HashMap<(TenantId, KeyPath), Option<Seed>>);
 
 impl Encryptor {
-    /// Clears the cipher cache. Call this after keys are initialized or erased.
+    /// Clears the cache of seeds. Call this after keys are initialized or erased.
     pub fn keys_changed(&mut self) {
         self.0.clear();
     }
@@ -252,13 +280,12 @@ impl Encryptor {
         if !keys.any() {
             return Some(plain(value));
         }
-        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, place)) {
+        let group = place.group();
+        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, group)) {
             self.0.clear();
         }
-        let cipher = match self.0.entry((tenant, place)) {
-            Entry::Occupied(ready) => ready.into_mut(),
-            Entry::Vacant(room) => room.insert(Box::new(Cipher::new(&keys.key(place)?))),
-        };
+        let seed = *self.0.entry((tenant, group)).or_insert_with(|| keys.key(group));
+        let cipher = cipher(keys, seed, place)?;
         let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES);
         row.extend_from_slice(&ENCRYPTED);
         row.extend_from_slice(&place.0.to_be_bytes());
@@ -275,14 +302,14 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
 /// Decrypts one tenant's rows with a snapshot of the tenant's encryption keys.
 pub struct Decryptor {
     keys: Arc<Keys>,
-    /// The last cipher used. Consecutive rows usually belong to the same conversation.
-    last: RefCell<Option<(KeyPath, Cipher)>>,
+    /// The last group of keys used, and its seed. Consecutive rows usually belong to the same conversation.
+    last: Cell<Option<(KeyPath, Option<Seed>)>>,
 }
 
 impl Decryptor {
     /// Creates a decryptor for the tenant that owns `keys`.
     pub fn new(keys: Arc<Keys>) -> Self {
-        let last = RefCell::default();
+        let last = Cell::default();
         Self { keys, last }
     }
 
@@ -321,11 +348,11 @@ impl Decryptor {
         };
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
         let place = KeyPath(u128::from_be_bytes(*place));
-        let mut last = self.last.borrow_mut();
-        if last.as_ref().is_none_or(|(known, _)| *known != place) {
-            *last = self.keys.key(place).map(|key| (place, Cipher::new(&key)));
-        }
-        let Some((_, cipher)) = &*last else {
+        let group = place.group();
+        let cached = self.last.get().filter(|(known, _)| *known == group);
+        let (_, seed) = cached.unwrap_or_else(|| (group, self.keys.key(group)));
+        self.last.set(Some((group, seed)));
+        let Some(cipher) = cipher(&self.keys, seed, place) else {
             return Ok(None);
         };
         let value = codec::decode(&cipher.open(&[], sealed)?, ROW_VALUE_MAX_BYTES);
@@ -342,6 +369,11 @@ pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
         .strip_prefix(&PLAIN)
         .ok_or_else(|| io::Error::other("failed to read a database row: its format is unknown"))?;
     codec::decode(value, ROW_VALUE_MAX_BYTES).map_err(io::Error::other)
+}
+
+/// Encodes a conversation's view for [`routing::command::Redaction::archived_view`].
+pub fn encode_view(view: &routing::event::ConversationView) -> routing::files::Blob {
+    routing::files::Blob(codec::encode(view)[..].into())
 }
 
 /// A reference to a file, with the IDs that determine its storage and encryption keys.

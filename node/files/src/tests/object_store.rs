@@ -9,12 +9,13 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use engine::store::tables::{Cipher, FileRef, TAG_BYTES};
+use engine::store::tables::{self, Cipher, FileRef, TAG_BYTES};
 use parking_lot::Mutex;
 use routing::command::{Command, Principal};
 use routing::files::Blob;
 use routing::ids::FileId;
 use runtime::config::{FileSettings, Secret, settings};
+use serde_json::json;
 use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -232,7 +233,7 @@ async fn sweep_deletes_the_object_of_an_abandoned_upload() {
                 sha256: [0; 32],
                 elsewhere: true,
             },
-            false => Command::RemoveFile { file, bytes },
+            false => Command::RemoveFile { file },
         };
         rig.run(OWN_TENANT, end);
         left_behind.sweep(&*rig.node, &files, vec![]).await;
@@ -240,4 +241,42 @@ async fn sweep_deletes_the_object_of_an_abandoned_upload() {
     let objects = store.objects.lock();
     let kept: Vec<_> = objects.keys().collect();
     assert_eq!(kept, [&format!("/files/ours/{OWN_TENANT}/{}", FileId(1))]);
+}
+
+#[tokio::test]
+async fn erasure_frees_the_files() {
+    let (store, with_store) = store().await;
+    for settings in [settings::blank().files, with_store] {
+        let (rig, path) = rig(&settings).await;
+        let files = FileService::new(&settings).unwrap();
+        let clean = async || crate::erased::delete_erased_files(&*rig.node, &files, OWN_TENANT).await;
+        let used = || rig.node.state.read().tenant(OWN_TENANT).unwrap().files_bytes();
+        let stored = || {
+            let tables = [tables::FILES, tables::FILE_PARTS, tables::STORED_FILES];
+            let (_, rows) = rig.node.save_state();
+            rows.keys().filter(|(table, _)| tables.contains(table)).count() + store.objects.lock().len()
+        };
+        let file = sent(&rig, &path, PNG).await;
+        let tus = [("tus-resumable", "1.0.0"), ("upload-length", "100")];
+        let unfinished = send(&rig, "POST", &path, &customer("ann"), &tus, &[]).await;
+        assert_eq!(unfinished.status(), 201);
+        clean().await.unwrap();
+        assert_eq!(send(&rig, "GET", &file, &customer("ann"), &[], &[]).await.status(), 200);
+        assert!(used() >= 100 && stored() > 0);
+
+        let conversation = path.strip_suffix("/files").unwrap();
+        let close = format!("{conversation}/close");
+        rig.post(&close, &customer("ann"), json!({})).await.ok();
+        let finish = format!("{conversation}/wrap-up/finish");
+        let epoch = rig.get(conversation, &supervisor()).await.ok()["epoch"].clone();
+        rig.post(&finish, &agent("aiko"), json!({ "epoch": epoch })).await;
+        rig.call("DELETE", "/v1/contacts/ann", &supervisor(), json!(null)).await.ok();
+        if files.store.is_some() {
+            store.is_away.store(true, Ordering::Relaxed);
+            assert!(clean().await.is_err());
+            store.is_away.store(false, Ordering::Relaxed);
+        }
+        clean().await.unwrap();
+        assert_eq!((used(), stored()), (0, 0));
+    }
 }

@@ -55,6 +55,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
             | EntryKind::Rated { .. }
             | EntryKind::File { .. }
             | EntryKind::Sender { .. }
+            | EntryKind::Redacted { .. }
             | EntryKind::ExternalParticipant { .. }
     )
 }

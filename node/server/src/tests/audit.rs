@@ -44,14 +44,16 @@ async fn viewing_a_conversation_without_owning_it_is_audited() {
     rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
     rig.offer(&waiting, AIKO);
     let before = before + 1;
-    rig.get(&path(&waiting, "export"), &agent("aiko")).await.ok();
+    rig.get(&path(&waiting, "entries"), &agent("aiko")).await.ok();
     assert_eq!(records(&rig, before).await, [] as [Value; 0]);
 
     // Repeated reads by the same viewer produce one record.
     for what in ["entries", "entries?after=1", "export"] {
         rig.get(&path(&waiting, what), &supervisor()).await.ok();
     }
-    assert_eq!(records(&rig, before).await, [look(&SUE.to_string(), &waiting)]);
+    let sue = SUE.to_string();
+    let export = json!({ "by": sue, "action": "export_conversation", "to": waiting });
+    assert_eq!(records(&rig, before).await, [look(&sue, &waiting), export]);
 }
 
 #[tokio::test]

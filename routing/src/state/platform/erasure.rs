@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::{files, holds};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
-use crate::ids::{ConversationId, CustomerId, Millis};
-use crate::keys::{Keys, RuleNumber, Seed};
+use crate::ids::{ConversationId, CustomerId, Millis, Seq};
+use crate::keys::{Keys, RuleNumber, Seed, Slot};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::close;
@@ -19,6 +20,8 @@ use crate::state::validate;
 pub(crate) enum KeyChange {
     Begin(Seed),
     Conversation(ConversationId),
+    /// Redacts an entry, whose replacement is encrypted with the key in this slot.
+    Entry(ConversationId, Seq, Slot),
     Customers(Vec<CustomerId>),
     Before(RuleNumber, Millis, Vec<ConversationId>),
 }
@@ -37,7 +40,7 @@ pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, 
 ///
 /// # Errors
 /// Rejects the command if the caller is not permitted to erase, the tenant has no encryption keys, a list is invalid,
-/// or an affected conversation is not closed.
+/// or an affected conversation is not closed. Also rejects it if a legal hold protects any of the data.
 pub(crate) fn erase_listed(
     d: &mut Draft<'_>,
     conversations: &[ConversationId],
@@ -52,8 +55,16 @@ pub(crate) fn erase_listed(
     let mut all: BTreeSet<_> = conversations.iter().copied().collect();
     for customer in customers {
         validate::customer(customer)?;
+        if d.base().is_customer_held(customer) {
+            return Err(Rejection::LegalHold);
+        }
         all.extend(d.base().conversations_of_customer(customer));
     }
+    all.iter().try_for_each(|id| holds::must_not_be_held(d, *id))?;
+    files::cancel_all(d, |upload| {
+        all.contains(&upload.conversation)
+            || matches!(&upload.by, Principal::Customer(customer) if customers.contains(customer))
+    });
     for id in all {
         if let Ok(row) = d.conversation(id) {
             if !matches!(row.stage, Stage::Closed { .. }) {
@@ -78,7 +89,8 @@ pub(crate) fn erase_listed(
 }
 
 /// Permanently erases conversations that fall under the retention rule `rule` and started before `before_ms`.
-/// Conversations that are open or can still be reopened are erased later, when they are archived.
+/// Conversations that are open or can still be reopened are erased later, when they are archived. Held conversations
+/// are erased by the first purge after their release.
 pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
     if before_ms > d.at_ms {
@@ -87,12 +99,17 @@ pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: M
     let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
     let ids = d.stored().conversations.iter().map(|(id, _)| *id);
     let older = ids.take_while(|id| began_ms(id) < before_ms);
-    let still = older.filter(|id| RuleNumber::of(*id) == rule).collect();
-    change(d, KeyChange::Before(rule, before_ms, still));
+    let held = d.base().holds().values().flat_map(|hold| &hold.conversations);
+    let is_expired = |id: &ConversationId| RuleNumber::of(*id) == rule && began_ms(id) < before_ms;
+    let still: BTreeSet<_> = older.chain(held.copied()).filter(is_expired).collect();
+    files::cancel_all(d, |upload| {
+        is_expired(&upload.conversation) && !still.contains(&upload.conversation)
+    });
+    change(d, KeyChange::Before(rule, before_ms, still.into_iter().collect()));
     Ok(d.receipt())
 }
 
-fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
+pub(super) fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
     match d.stored().keys.any() {
         true => Ok(()),
         false => Err(validate::invalid(
@@ -102,7 +119,7 @@ fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
     }
 }
 
-fn change(d: &mut Draft<'_>, change: KeyChange) {
+pub(super) fn change(d: &mut Draft<'_>, change: KeyChange) {
     if d.changes.keys.is_empty() {
         d.emit(Event::KeysChanged);
     }
@@ -114,7 +131,16 @@ impl TenantRows {
         let keys = Arc::make_mut(&mut self.keys);
         match change {
             KeyChange::Begin(seed) => *keys = Keys::of(seed),
-            KeyChange::Conversation(id) => keys.erase_conversation(id),
+            KeyChange::Conversation(id) => {
+                keys.erase_conversation(id);
+                if self.mentions.values().flatten().any(|one| one.conversation == id) {
+                    Arc::make_mut(&mut self.mentions).retain(|_, mentions| {
+                        mentions.retain(|one| one.conversation != id);
+                        !mentions.is_empty()
+                    });
+                }
+            }
+            KeyChange::Entry(id, seq, slot) => keys.redact(id, seq, slot),
             KeyChange::Before(rule, before_ms, still) => keys.purge_before(rule, before_ms, &still),
             KeyChange::Customers(customers) => {
                 for customer in &customers {

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use super::holds;
 use super::outbox::push_bounded;
 use super::upload_limits;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::files::{Blob, FileHead, Upload};
+use crate::files::{Blob, FileHead, StoredFile, Upload};
 use crate::ids::{ConversationId, CustomerId, FileId};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -163,20 +164,62 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
     })
 }
 
-/// Removes a file or an incomplete upload. The state does not track finished files, so the caller supplies the size in
-/// `bytes`.
-pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Receipt, Rejection> {
-    let stored = d.stored();
-    let (length, received) = match stored.uploads.get(&file) {
-        Some(upload) => (upload.bytes, upload.received),
-        None => (bytes, bytes),
-    };
-    validate::within("file size in bytes", length, limits::FILE_MAX_BYTES)?;
-    d.changes.files_bytes = Some(stored.files_bytes.saturating_sub(length));
-    d.changes.uploads.push((file, None));
-    let bytes = received;
-    d.emit(Event::FileRemoved { file, bytes });
+/// Cancels an unfinished upload, if there is one with this ID.
+pub(crate) fn cancel(d: &mut Draft<'_>, file: FileId) -> Receipt {
+    if let Some(upload) = d.stored().uploads.get(&file) {
+        d.changes.uploads.push((file, None));
+        free(d, upload.bytes);
+        let bytes = upload.received;
+        d.emit(Event::FileRemoved { file, bytes });
+    }
+    d.receipt()
+}
+
+/// Cancels every unfinished upload that `matches`.
+pub(super) fn cancel_all(d: &mut Draft<'_>, matches: impl Fn(&Upload) -> bool) {
+    for (file, _) in d.stored().uploads.iter().filter(|(_, upload)| matches(upload)) {
+        cancel(d, *file);
+    }
+}
+
+/// Deletes a finished file at the request of staff.
+pub(crate) fn delete(d: &mut Draft<'_>, file: StoredFile, by: &Principal) -> Result<Receipt, Rejection> {
+    validate::staff(d, by)?;
+    holds::must_not_be_held(d, file.conversation)?;
+    // The cleanup after an erasure releases these files, and must not release one a second time.
+    if d.stored().keys.is_erased(file.conversation) {
+        return Err(Rejection::UnknownConversation(file.conversation));
+    }
+    discard(d, file)?;
     Ok(d.receipt())
+}
+
+/// Deletes finished files of erased conversations.
+pub(crate) fn release(d: &mut Draft<'_>, files: &[StoredFile]) -> Result<Receipt, Rejection> {
+    validate::at_most("number of files", files.len(), limits::RELEASE_BATCH_MAX)?;
+    for file in files {
+        if !d.stored().keys.is_erased(file.conversation) {
+            return Err(validate::invalid("file", "its conversation is not erased"));
+        }
+        discard(d, *file)?;
+    }
+    Ok(d.receipt())
+}
+
+/// Deletes a finished file. The state does not track finished files, so it relies on the proposer for the size.
+fn discard(d: &mut Draft<'_>, stored: StoredFile) -> Result<(), Rejection> {
+    let StoredFile { file, bytes, .. } = stored;
+    validate::within("file size in bytes", bytes, limits::FILE_MAX_BYTES)?;
+    free(d, bytes);
+    d.emit(Event::FileRemoved { file, bytes });
+    d.emit(Event::FileDeleted(stored));
+    Ok(())
+}
+
+/// Returns `bytes` to the tenant's storage quota.
+fn free(d: &mut Draft<'_>, bytes: u64) {
+    let used = d.changes.files_bytes.unwrap_or(d.stored().files_bytes);
+    d.changes.files_bytes = Some(used.saturating_sub(bytes));
 }
 
 fn upload<'d>(d: &'d Draft<'_>, file: FileId) -> Result<&'d Upload, Rejection> {

@@ -10,7 +10,7 @@ use crate::channels::{
     SentMessage,
 };
 use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
-use crate::event::{EntryKind, Receipt};
+use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::known_bugs;
 use crate::limits;
@@ -135,6 +135,11 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         }
         None => {
             start::validate_new_conversation(d, &who)?;
+            if let Some(source) = came.thread {
+                // A reply usually quotes the conversation that it could not join.
+                let conversation = who.id;
+                d.emit(Event::Derived { source, conversation });
+            }
             start::begin(d, who, Some(came.body))?
         }
     };

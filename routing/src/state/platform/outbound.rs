@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::outbox;
-use crate::channels::{ChannelAddress, OutboundStart};
-use crate::command::Body;
+use crate::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
+use crate::command::{Body, Value};
 use crate::event::{Event, Receipt};
 use crate::ids::{Millis, QueueId};
 use crate::limits;
@@ -60,6 +60,14 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
         channel: who.channel.clone(),
         queue: None,
     });
+    if let Some(Value::Text(source)) = who.attributes.get(TRANSCRIPT_OF)
+        && let Ok(source) = source.parse()
+    {
+        d.emit(Event::Derived {
+            source,
+            conversation: id,
+        });
+    }
     message::post_system_message(d, id, said.body.clone())?;
     d.changes.outbound = is_one_of_many.then(|| (said.queue, at_ms.saturating_add(said.pace_ms)));
     Ok(Receipt {

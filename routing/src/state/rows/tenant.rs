@@ -13,6 +13,7 @@ use crate::command::Principal;
 use crate::event::{AgentItem, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
+use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
 use crate::keys::Keys;
 use crate::known_bugs;
@@ -64,6 +65,7 @@ pub(crate) struct TenantRows {
     /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
     pub keys: Arc<Keys>,
+    pub holds: Arc<BTreeMap<HoldTarget, Hold>>,
     /// The state that determines whose turn is next in round-robin assignment and weighted queue selection. It is
     /// replicated so that the rotation continues after a leader change.
     pub turns: Arc<RotationState>,
@@ -322,6 +324,11 @@ impl Tenant {
     /// Returns the keys that encrypt the tenant's personal data, such as messages, contacts and files.
     pub fn keys(&self) -> &Arc<Keys> {
         &self.stored.keys
+    }
+
+    /// Returns the number of bytes that count toward the tenant's file storage quota.
+    pub fn files_bytes(&self) -> u64 {
+        self.stored.files_bytes
     }
 
     /// Returns an incomplete file upload, or `None` if the file is unknown or its upload has finished.

@@ -18,6 +18,7 @@ use runtime::clock;
 use runtime::error::EngineError;
 use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS, SEARCH_SPAN_CONVERSATIONS, SEARCH_TIME};
 
+use crate::query::transcript::Transcripts;
 use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_from, internal, is_full};
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
@@ -227,12 +228,14 @@ impl Search<'_> {
                 .scan(self.shard, ENTRIES, &keys[0], &keys[1], ENTRIES_PAGE_MAX);
             let rows = rows.map_err(internal)?;
             let mut page = Vec::new();
-            for (_, row) in &rows {
-                page.extend(
-                    self.decryptor
-                        .decrypt_for::<Entry>(view.conversation, row)
-                        .map_err(internal)?,
-                );
+            let transcripts = Transcripts {
+                rows: self.rows,
+                decryptor: self.decryptor,
+                shard: self.shard,
+                tenant: self.tenant,
+            };
+            for (key, row) in &rows {
+                page.extend(transcripts.decode(view.conversation, key, row)?);
             }
             had = last_assignee(&page).or(had);
             for entry in &page {

@@ -1,0 +1,264 @@
+//! Redaction of one message, note or file, and of the copies that the cluster made of it.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use engine::http::caller::Caller;
+use engine::http::input::{JsonBody, PathParams};
+use engine::query::{self, FileState, is_full};
+use engine::service::message_text::text_and_choices;
+use engine::service::privacy;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
+use engine::store::tables::encode_view;
+use engine::{AppState, Reply};
+use protocol::access::{Action, Identity};
+use protocol::frames::Text;
+use routing::channels::TRANSCRIPT_OF;
+use routing::command::{Command, RedactedKind, Redaction, Value};
+use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::features::FeatureState;
+use routing::files::ORIGINAL_EMAIL;
+use routing::holds::HoldTarget;
+use routing::ids::{ConversationId, FileId, Seq};
+use routing::keys::Slot;
+use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
+use runtime::limits::ENTRIES_PAGE_MAX;
+use runtime::problem::Problem;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// The text that takes the place of redacted content.
+const PLACEHOLDER: &str = "[redacted]";
+/// The maximum number of substrings in one request.
+const SUBSTRINGS_MAX: usize = 32;
+/// The minimum length in bytes of removed text that is also removed from attributes. Shorter text matches by chance.
+const COPY_MIN_BYTES: usize = 6;
+
+/// Returns the public route that redacts a transcript entry.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(redact_entry))
+}
+
+/// A request to redact a transcript entry.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RedactEntryRequest {
+    /// The exact texts to remove, wherever they occur in the entry. Omit this field to redact the whole entry.
+    #[schema(min_items = 1, max_items = 32)]
+    pub substrings: Option<Vec<String>>,
+}
+
+/// Permanently redacts a message, note or file.
+///
+/// The whole entry, or each occurrence of the given substrings, is replaced with `[redacted]`. A file is deleted. The
+/// stored originals of emails that can contain the text are deleted, and emailed copies of the transcript are redacted.
+/// The conversation may be open, closed or archived.
+///
+/// # Errors
+///
+/// - 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller.
+/// - 404 `unknown_entry` if the conversation has no such entry.
+/// - 409 `legal_hold` if the conversation is under a legal hold.
+/// - 422 `invalid_value` if the entry is not a message, note or file, or does not contain one of the substrings.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/entries/{seq}/redact", tag = "messages", request_body = RedactEntryRequest,
+    params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("data:erase")))
+)]
+pub async fn redact_entry(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams((conversation, seq)): PathParams<(ConversationId, Seq)>,
+    JsonBody(RedactEntryRequest { substrings }): JsonBody<RedactEntryRequest>,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
+    let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
+    let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
+    let (entry, slot) = found.ok_or_else(unknown)?;
+    let command = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
+    // An emailed transcript contains only the entries that the customer can see.
+    let is_public = entry.kind.for_customer();
+    let mut copies = privacy::derived_from(&state, tenant, vec![conversation]).await?;
+    let source = Value::Text(conversation.to_string());
+    copies.retain(|copy| {
+        is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
+    });
+    let affected = copies.iter().chain([&view]);
+    let affected: Vec<_> = affected.map(|view| HoldTarget::Conversation(view.conversation)).collect();
+    privacy::must_not_be_held(&state, tenant, &affected).await?;
+
+    // The entry itself comes last, so that an interrupted request can be retried.
+    if let EntryKind::File { file, .. } = entry.kind {
+        delete_file(&state, &identity, file).await?;
+    }
+    if matches!(entry.kind, EntryKind::Message { .. } | EntryKind::File { .. }) {
+        delete_original_emails(&state, &identity, conversation, seq).await?;
+    }
+    for copy in &copies {
+        let conversation = copy.conversation;
+        delete_original_emails(&state, &identity, conversation, 0).await?;
+        if let Some((entry, slot)) = state.query(tenant, query::EntryVersion { conversation, seq: 1 }).await? {
+            let command = redaction(&identity, copy, (&entry, slot), None)?;
+            let _ = state.submit(&identity, RequestKey::own(), command).await?;
+        }
+    }
+    state.submit(&identity, RequestKey::own(), command).await
+}
+
+/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none.
+fn redaction(
+    identity: &Identity,
+    view: &ConversationView,
+    (entry, expected): (&Entry, Option<Slot>),
+    substrings: Option<&[String]>,
+) -> Result<Command, Problem> {
+    let invalid = |detail: &str| Problem::invalid("invalid_value", "/substrings", detail);
+    let (kind, body) = match &entry.kind {
+        EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
+        EntryKind::Note { agent, body } => (RedactedKind::Note(*agent), Text::from(body)),
+        EntryKind::Whisper { agent, body } => (RedactedKind::Whisper(*agent), Text::from(body)),
+        EntryKind::File { .. } if substrings.is_some() => return Err(invalid("a file can only be redacted as a whole")),
+        // Its replacement would be visible to the customer, although the entry is not.
+        EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => {
+            let detail = "redact the email's message instead, or delete this file";
+            return Err(Problem::unprocessable("invalid_value", detail));
+        }
+        EntryKind::File { author, name, .. } => {
+            (RedactedKind::Message(author.clone()), Text::plain(name.as_str()))
+        }
+        _ => {
+            let detail = "only messages, notes and attachments can be redacted";
+            return Err(Problem::unprocessable("invalid_value", detail));
+        }
+    };
+    // A rich message becomes plain text, because its JSON may spell a substring differently.
+    let (original, _) = text_and_choices(&body);
+    let text = match substrings {
+        None => PLACEHOLDER.to_owned(),
+        Some(parts) if parts.is_empty() || parts.len() > SUBSTRINGS_MAX => {
+            return Err(invalid("list between 1 and 32 substrings"));
+        }
+        Some(parts) if parts.iter().any(|part| part.is_empty() || !original.contains(part.as_str())) => {
+            return Err(invalid("each substring must occur in the entry"));
+        }
+        Some(parts) => remove(&original, parts, BODY_MAX_BYTES),
+    };
+    let mut removed = substrings.map_or_else(|| vec![original.trim().to_owned()], <[String]>::to_vec);
+    removed.retain(|part| part.len() >= COPY_MIN_BYTES);
+    let attributes = attributes_without(view, &removed);
+    let archived_view = (view.phase == Phase::Closed).then(|| view_with(view, &attributes));
+    Ok(Command::Redact(Box::new(Redaction {
+        conversation: entry.conversation,
+        seq: entry.seq,
+        expected,
+        prev_for_customer: entry.prev_for_customer,
+        at_ms: entry.at_ms,
+        kind,
+        body: Text::plain(text.as_str()).into(),
+        attributes,
+        archived_view: archived_view.filter(|new| new != view).map(|new| encode_view(&new)),
+        by: identity.principal(),
+    })))
+}
+
+/// Replaces every occurrence of `parts` in `text`, and truncates the result to `max_bytes`. Occurrences that overlap or
+/// touch get one placeholder.
+fn remove(text: &str, parts: &[String], max_bytes: usize) -> String {
+    let mut hidden = vec![false; text.len()];
+    for (at, part) in parts.iter().flat_map(|part| text.match_indices(part.as_str())) {
+        hidden[at..at + part.len()].fill(true);
+    }
+    let mut result = String::new();
+    for (at, character) in text.char_indices() {
+        if !hidden[at] {
+            result.push(character);
+        } else if at == 0 || !hidden[at - 1] {
+            result.push_str(PLACEHOLDER);
+        }
+    }
+    result.truncate(result.floor_char_boundary(max_bytes));
+    result
+}
+
+/// Returns the new values of the text attributes that repeat any of `removed`, such as an email's subject or a question
+/// that a bot could not answer.
+fn attributes_without(view: &ConversationView, removed: &[String]) -> BTreeMap<String, String> {
+    let changed = view.attributes.iter().filter_map(|(name, value)| {
+        let Value::Text(old) = value else { return None };
+        // An attribute that holds a long message is truncated.
+        let is_truncated_copy =
+            old.len() > ATTRIBUTE_VALUE_MAX_BYTES / 8 && removed.iter().any(|part| part.starts_with(old.as_str()));
+        let new = match is_truncated_copy {
+            true => PLACEHOLDER.to_owned(),
+            false => remove(old, removed, ATTRIBUTE_VALUE_MAX_BYTES),
+        };
+        (new != *old && name != TRANSCRIPT_OF).then(|| (name.clone(), new))
+    });
+    changed.collect()
+}
+
+/// Applies to a view the changes that the state machine makes to a conversation that is not archived.
+fn view_with(view: &ConversationView, attributes: &BTreeMap<String, String>) -> ConversationView {
+    let mut view = view.clone();
+    let changes = attributes.iter().map(|(name, text)| (name.clone(), Value::Text(text.clone())));
+    std::sync::Arc::make_mut(&mut view.attributes).extend(changes);
+    let mut features = FeatureState::clone(&view.features);
+    if let Some(flow) = features.bot.as_mut().and_then(|bot| bot.flow.as_mut()) {
+        flow.state.question.clear();
+    }
+    view.features = features.into();
+    view
+}
+
+async fn delete_file(state: &AppState, identity: &Identity, file: FileId) -> Result<(), Problem> {
+    match state.query(identity.tenant, query::File(file)).await? {
+        Some(FileState::Whole(head)) => files::routes::delete_file(state, identity, &head).await,
+        _ => Ok(()),
+    }
+}
+
+/// Deletes the stored originals of the emails after the entry `after`. The first one contains the entry if that came by
+/// email, and the others may quote it. Their encodings make it unreliable to remove only the text.
+async fn delete_original_emails(
+    state: &AppState,
+    identity: &Identity,
+    conversation: ConversationId,
+    mut after: Seq,
+) -> Result<(), Problem> {
+    loop {
+        let entries = query::Entries {
+            conversation,
+            after,
+            limit: ENTRIES_PAGE_MAX,
+        };
+        let page = state.query(identity.tenant, entries).await?;
+        for entry in &page {
+            if let EntryKind::File { file, name, .. } = &entry.kind
+                && name == ORIGINAL_EMAIL
+            {
+                delete_file(state, identity, *file).await?;
+            }
+        }
+        match page.last().filter(|_| is_full(&page, ENTRIES_PAGE_MAX)) {
+            Some(last) => after = last.seq,
+            None => return Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_substrings_are_removed_together() {
+        let parts = ["暗証 12", "1234"].map(str::to_owned);
+        assert_eq!(remove("暗証 1234, again 1234.", &parts, 100), "[redacted], again [redacted].");
+        assert_eq!(remove("nothing", &parts, 4), "noth");
+    }
+}

@@ -1,0 +1,82 @@
+//! Finds the data that an erasure, a legal hold or an export must cover.
+
+use std::collections::BTreeSet;
+
+use protocol::limits::PAGE_MAX;
+use routing::event::ConversationView;
+use routing::holds::HoldTarget;
+use routing::ids::{ConversationId, CustomerId, TenantId};
+use routing::rejection::Rejection;
+use runtime::error::EngineError;
+use runtime::limits::MERGED_MAX;
+use runtime::problem::Problem;
+
+use super::AppState;
+use crate::query;
+
+/// Returns all conversations that were started under any of `customers`, oldest first.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn conversations_of(
+    state: &AppState,
+    tenant: TenantId,
+    customers: &[CustomerId],
+) -> Result<Vec<ConversationView>, Problem> {
+    let mut all: Vec<ConversationView> = Vec::new();
+    for customers in customers.chunks(MERGED_MAX) {
+        let mut before = None;
+        loop {
+            let history = query::ContactHistory {
+                customers: customers.to_vec(),
+                before,
+                limit: PAGE_MAX,
+            };
+            let views = state.query(tenant, history).await?;
+            let Some(last) = views.last() else { break };
+            before = Some(last.conversation);
+            all.extend(views);
+        }
+    }
+    all.sort_unstable_by_key(|view| view.conversation);
+    all.dedup_by_key(|view| view.conversation);
+    Ok(all)
+}
+
+/// Returns the conversations that copy or quote any of `sources`, directly or through one another. These are emailed
+/// transcripts, and replies that started a new conversation. The result excludes `sources`, and lists each conversation
+/// after the one that it derives from.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn derived_from(
+    state: &AppState,
+    tenant: TenantId,
+    mut sources: Vec<ConversationId>,
+) -> Result<Vec<ConversationView>, Problem> {
+    let mut seen: BTreeSet<_> = sources.iter().copied().collect();
+    let mut all = Vec::new();
+    while let Some(source) = sources.pop() {
+        for id in state.query(tenant, query::DerivedConversations(source)).await? {
+            if seen.insert(id) {
+                sources.push(id);
+                all.extend(state.query(tenant, query::Conversation(id)).await?);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Checks that no legal hold protects any of `targets`. The state machine enforces holds for each command. This check
+/// keeps a request with several steps from being refused halfway.
+///
+/// # Errors
+/// Returns `legal_hold` (409) if one of them is held. Also fails if a query fails.
+pub async fn must_not_be_held(state: &AppState, tenant: TenantId, targets: &[HoldTarget]) -> Result<(), Problem> {
+    for targets in targets.chunks(PAGE_MAX) {
+        if state.query(tenant, query::IsHeld(targets.to_vec())).await? {
+            return Err(EngineError::Rejected(Rejection::LegalHold).into());
+        }
+    }
+    Ok(())
+}

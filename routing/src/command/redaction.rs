@@ -1,0 +1,50 @@
+//! The arguments of the command that redacts a transcript entry.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Author;
+use crate::files::Blob;
+use crate::ids::{AgentId, ConversationId, Millis, Seq};
+use crate::keys::Slot;
+use crate::payload::{Body, Principal};
+
+/// A request to replace a transcript entry and destroy the key of its current content.
+///
+/// The replicated state holds no transcripts, so the proposer supplies the whole replacement.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redaction {
+    /// The conversation that contains the entry. It may be archived.
+    pub conversation: ConversationId,
+    /// The entry's sequence number.
+    pub seq: Seq,
+    /// The slot of the replacement that the proposer read, or `None` if it read the original. The command is rejected
+    /// if this is outdated, because it would restore text that another redaction removed.
+    pub expected: Option<Slot>,
+    /// The entry's unchanged link to the previous entry that the customer can see.
+    pub prev_for_customer: Seq,
+    /// The entry's unchanged timestamp, in Unix milliseconds.
+    pub at_ms: Millis,
+    /// The entry's type and author.
+    pub kind: RedactedKind,
+    /// The new content of the entry.
+    pub body: Body,
+    /// The new values of the text attributes that repeat the removed text.
+    pub attributes: BTreeMap<String, String>,
+    /// The encoded view that replaces the stored one if the conversation is archived, or `None` if it is unchanged.
+    pub archived_view: Option<Blob>,
+    /// The staff member or API key that requests the redaction.
+    pub by: Principal,
+}
+
+/// The type and author of the entry that replaces a redacted one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RedactedKind {
+    /// A message by this author. A redacted file becomes a message too.
+    Message(Author),
+    /// A note by this agent.
+    Note(AgentId),
+    /// A whisper by this agent.
+    Whisper(AgentId),
+}

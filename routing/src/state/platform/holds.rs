@@ -1,0 +1,132 @@
+//! Placing, releasing and checking legal holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::command::Principal;
+use crate::contacts::ContactUpdate;
+use crate::event::{Event, Receipt};
+use crate::holds::{Hold, HoldTarget};
+use crate::ids::{ConversationId, CustomerId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::rows::tenant::Tenant;
+use crate::state::validate;
+
+pub(crate) fn place(
+    d: &mut Draft<'_>,
+    target: &HoldTarget,
+    reason: &str,
+    (customers, conversations): (&[CustomerId], &[ConversationId]),
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
+    validate::staff(d, by)?;
+    if reason.trim().is_empty() {
+        return Err(validate::invalid("reason", "must not be empty"));
+    }
+    validate::length("reason", reason.len(), limits::REMARK_MAX_BYTES)?;
+    validate::at_most("number of customers", customers.len(), limits::ERASE_BATCH_MAX)?;
+    validate::at_most("number of conversations", conversations.len(), limits::ERASE_BATCH_MAX)?;
+    customers.iter().try_for_each(validate::customer)?;
+    let holds = d.base().holds();
+    let mut hold = match holds.get(target) {
+        Some(hold) => hold.clone(),
+        None => {
+            validate::at_most("number of legal holds", holds.len() + 1, limits::HOLDS_MAX)?;
+            Hold {
+                reason: String::new(),
+                by: by.clone(),
+                at_ms: d.at_ms,
+                customers: BTreeSet::new(),
+                conversations: BTreeSet::new(),
+            }
+        }
+    };
+    match target {
+        HoldTarget::Contact(customer) => {
+            validate::customer(customer)?;
+            hold.customers.insert(customer.clone());
+        }
+        HoldTarget::Conversation(id) if d.stored().keys.is_erased(*id) => {
+            return Err(Rejection::UnknownConversation(*id));
+        }
+        HoldTarget::Conversation(id) => _ = hold.conversations.insert(*id),
+    }
+    reason.clone_into(&mut hold.reason);
+    hold.customers.extend(customers.iter().cloned());
+    hold.conversations.extend(conversations);
+    d.changes.hold = Some((target.clone(), Some(hold)));
+    Ok(d.receipt())
+}
+
+pub(crate) fn release(d: &mut Draft<'_>, target: &HoldTarget, by: &Principal) -> Result<Receipt, Rejection> {
+    validate::staff(d, by)?;
+    if !d.base().holds().contains_key(target) {
+        return Err(Rejection::UnknownResource("the legal hold".to_owned()));
+    }
+    d.changes.hold = Some((target.clone(), None));
+    Ok(d.receipt())
+}
+
+/// Rejects a command that would destroy data of a held conversation.
+pub(crate) fn must_not_be_held(d: &Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    match d.base().is_conversation_held(id) {
+        true => Err(Rejection::LegalHold),
+        false => Ok(()),
+    }
+}
+
+impl Tenant {
+    /// Returns the tenant's legal holds.
+    pub fn holds(&self) -> &BTreeMap<HoldTarget, Hold> {
+        &self.stored.holds
+    }
+
+    /// Returns whether a legal hold protects the conversation, either directly or through its customer.
+    pub fn is_conversation_held(&self, id: ConversationId) -> bool {
+        let row = self.stored.conversations.get(&id);
+        row.is_some_and(|row| self.is_customer_held(&row.customer))
+            || self.holds().values().any(|hold| hold.conversations.contains(&id))
+    }
+
+    /// Returns whether a legal hold protects the customer's contact data.
+    pub fn is_customer_held(&self, customer: &CustomerId) -> bool {
+        self.holds().values().any(|hold| hold.customers.contains(customer))
+    }
+
+    /// Applies a command's change to a hold, if it made one. Then extends the holds on contacts to the conversations
+    /// that `events` remove from the state, and to the customer IDs that they merge.
+    pub(crate) fn update_holds(&mut self, change: Option<(HoldTarget, Option<Hold>)>, events: &[Event]) {
+        match change {
+            Some((target, Some(hold))) => _ = Arc::make_mut(&mut self.stored.holds).insert(target, hold),
+            Some((target, None)) => _ = Arc::make_mut(&mut self.stored.holds).remove(&target),
+            None => {}
+        }
+        if self.holds().is_empty() {
+            return;
+        }
+        for event in events {
+            match event {
+                Event::Archived { conversation, view } => {
+                    self.extend_holds_of(&view.customer, |hold| _ = hold.conversations.insert(*conversation));
+                }
+                Event::Customer(record) => {
+                    if let ContactUpdate::Merge { other, merged: true } = &record.update {
+                        for (held, added) in [(&record.customer, other), (other, &record.customer)] {
+                            self.extend_holds_of(held, |hold| _ = hold.customers.insert(added.clone()));
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn extend_holds_of(&mut self, customer: &CustomerId, extend: impl FnMut(&mut Hold)) {
+        if self.is_customer_held(customer) {
+            let holds = Arc::make_mut(&mut self.stored.holds).values_mut();
+            holds.filter(|hold| hold.customers.contains(customer)).for_each(extend);
+        }
+    }
+}

@@ -40,7 +40,7 @@ pub(super) fn check(tenant: &Tenant, changes: &Changes) -> Result<(), Rejection>
     if quotas == StateQuotas::default() {
         return Ok(());
     }
-    let is_open = |row: &Conversation| !matches!(row.phase(), Phase::WrapUp | Phase::Closed);
+    let is_open = |row: &Conversation| !matches!(row.stage.phase(), Phase::WrapUp | Phase::Closed);
     let was_open = |id: &_| stored.conversations.get(id).is_some_and(|row| is_open(row));
     let conversations = growth(&changes.conversations, was_open, |row| is_open(row));
     let agents = growth(&changes.agents, |id| stored.agents.contains(id), |_| true);

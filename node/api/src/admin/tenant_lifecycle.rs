@@ -8,6 +8,8 @@ use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply, query};
 use routing::command::Command;
 use routing::ids::TenantId;
+use routing::rejection::Rejection;
+use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 use runtime::quotas::Quotas;
@@ -134,6 +136,7 @@ pub struct DeleteTenantParams {
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist, and `confirmation_mismatch` if `confirm` is not its name.
+/// Returns `legal_hold` while the tenant has a legal hold.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), DeleteTenantParams),
@@ -154,6 +157,9 @@ pub async fn delete(
     if !state.query(tenant, engine::query::Holds).await?.is_empty() {
         let detail = "the tenant has legal holds; release them before deleting it";
         return Err(Problem::new(StatusCode::CONFLICT, "legal_hold", detail));
+    }
+    if !state.query(tenant, query::Holds).await?.is_empty() {
+        return Err(EngineError::Rejected(Rejection::LegalHold).into());
     }
     let by = crate::policy_versions::author_name(admin.within(tenant).principal());
     state

@@ -3,6 +3,7 @@
 //! Each mode is a subcommand. All modes report their results as text or JSON with a verdict, and use the same exit
 //! codes as `run`.
 
+mod abuse;
 mod channels;
 mod connect_storm;
 mod drain;
@@ -52,6 +53,8 @@ pub(crate) enum Mode {
     Drain(drain::DrainArgs),
     /// Check that clients that stop reading are disconnected without affecting other clients
     SlowConsumers(slow_consumers::SlowConsumersArgs),
+    /// Measure how a flood of anonymous visitors affects the latency of other customers' messages
+    Abuse(abuse::AbuseArgs),
     /// Measure webhook delivery to many receivers while one becomes slow and another fails
     Webhooks(webhooks::WebhooksArgs),
     /// Check that messages from external messaging providers and email are stored exactly once, despite redeliveries
@@ -75,6 +78,7 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
         Mode::FanOut(args) => fan_out::run(args),
         Mode::Drain(args) => drain::run(args),
         Mode::SlowConsumers(args) => slow_consumers::run(args),
+        Mode::Abuse(args) => abuse::run(args),
         Mode::Webhooks(args) => webhooks::run(args),
         Mode::Channels(args) => channels::run(args),
         Mode::ConnectStormShare => connect_storm::share::run(),

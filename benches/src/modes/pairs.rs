@@ -32,7 +32,7 @@ use crate::scenario::tenants::{KIND, agent_name};
 pub(super) use traffic::{MessageTiming, Script, Traffic, TrafficResult};
 
 /// The number of concurrent conversations per agent.
-const PLACES: usize = 8;
+pub(super) const PLACES: usize = 8;
 const AT_ONCE: usize = 32;
 const COMING: Duration = Duration::from_secs(120);
 /// The maximum number of transcripts that are read concurrently.

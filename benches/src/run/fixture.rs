@@ -124,8 +124,22 @@ impl RunFixture {
     ///
     /// Returns an error if the local cluster fails to start or a tenant cannot be created.
     pub(crate) async fn set(place: &TargetCluster, scenario: &Scenario, nonce: u32) -> Result<Self> {
+        Self::with_config(place, scenario, nonce, MORE).await
+    }
+
+    /// Like [`Self::set`], but a local cluster's nodes get the TOML sections in `config` instead of raised limits.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local cluster fails to start or a tenant cannot be created.
+    pub(crate) async fn with_config(
+        place: &TargetCluster,
+        scenario: &Scenario,
+        nonce: u32,
+        config: &str,
+    ) -> Result<Self> {
         let mut stage = match place {
-            TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes).await?,
+            TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes, config).await?,
             TargetCluster::Target { urls, admins, key, .. } => Self {
                 local: None,
                 urls: urls.clone(),
@@ -159,7 +173,7 @@ impl RunFixture {
         Ok(stage)
     }
 
-    async fn own(binary: &Path, dir: &Path, nodes: u64) -> Result<Self> {
+    async fn own(binary: &Path, dir: &Path, nodes: u64, config: &str) -> Result<Self> {
         let mail = (0..nodes).map(|_| cluster::ports::reserve());
         let mail: Vec<SocketAddr> = mail.collect::<std::io::Result<_>>()?;
         let takes_mail = |address: &SocketAddr| NodeSetup {
@@ -169,7 +183,7 @@ impl RunFixture {
         let options = LocalOptions {
             shards: SHARDS,
             log: "warn".to_owned(),
-            more: MORE.to_owned(),
+            more: config.to_owned(),
             places: (1..).zip(mail.iter().map(takes_mail)).collect(),
             ..LocalOptions::new(binary, dir, nodes)
         };

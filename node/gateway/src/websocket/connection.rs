@@ -97,6 +97,8 @@ pub enum JobResult {
     Stream(Result<AgentStream, Problem>),
     /// The connection's token was verified again after agents or signing keys changed.
     Identified(Result<Caller, Problem>),
+    /// The customer was checked against the block list. The value is whether they are blocked.
+    Blocked(bool),
     /// A query for the customer's open conversations completed.
     Mine(Result<Vec<ConversationView>, Problem>),
     /// The result of searching for queues and agents that a conversation can be transferred to.
@@ -293,8 +295,8 @@ impl Connection {
             let result = match allowed {
                 Err(problem) => Err(*problem),
                 Ok(()) => match started {
-                true => Box::pin(start(&*backend, &caller.identity, asked)).await,
-                false => commands::execute(&*backend, &caller.identity, asked).await,
+                    true => Box::pin(start(&*backend, &caller.identity, asked)).await,
+                    false => commands::execute(&*backend, &caller.identity, asked).await,
                 },
             };
             JobResult::Command {
@@ -338,6 +340,7 @@ impl Connection {
             } => self.wait_status_done(conversation, round, place, out),
             JobResult::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
             JobResult::Identified(result) => self.identified(result, out),
+            JobResult::Blocked(blocked) => self.block_list_checked(blocked),
             JobResult::Mine(result) => self.open_conversations_done(result),
             JobResult::Targets { id, result } => match result {
                 Ok(targets) => out.push(&ServerFrame::Targets { id, targets }),

@@ -238,9 +238,7 @@ impl Socket {
             backend.check_customer(&caller.identity).await?;
             Ok::<_, Problem>((caller, client.connect()?))
         });
-        let identified = tokio::time::timeout_at(deadline, admission)
-            .await
-            .map_err(late)?;
+        let identified = tokio::time::timeout_at(deadline, admission).await.map_err(late)?;
         let caller = match identified {
             Ok((caller, permit)) => {
                 self.visitor_permit = permit;
@@ -316,6 +314,9 @@ impl Socket {
         let mut offences = 0;
         let mut leave_at: Option<Instant> = None;
         (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + settings.idle / 3);
+        // Infrequent, because a check can cost a query and commands are checked anyway.
+        let block_list_interval = settings.idle / 2;
+        let mut block_list_at = now + block_list_interval;
         let mut sweep_at = now + Duration::from_secs(1);
         let timer = sleep_until(sweep_at);
         tokio::pin!(timer);
@@ -411,6 +412,10 @@ impl Socket {
                         continue;
                     }
                     sweep_at = now + Duration::from_secs(1);
+                    if now >= block_list_at {
+                        block_list_at = now + block_list_interval;
+                        connection.check_block_list();
+                    }
                     connection.forget_ended(false);
                     connection.ask_lost_views();
                     connection.ask_waiting();

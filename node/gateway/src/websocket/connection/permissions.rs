@@ -55,6 +55,26 @@ impl Connection {
         }));
     }
 
+    /// Starts checking a customer against the block list, which can change while the connection is open.
+    pub(in crate::websocket) fn check_block_list(&mut self) {
+        if self.caller.identity.customer().is_none() {
+            return;
+        }
+        let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
+        let job = async move {
+            let result = backend.check_customer(&caller.identity).await;
+            JobResult::Blocked(result.is_err_and(|problem| problem.code == "blocked"))
+        };
+        match &self.client {
+            Some(client) => self.jobs.push(Box::pin(client.clone().scope(job))),
+            None => self.jobs.push(Box::pin(job)),
+        }
+    }
+
+    pub(super) fn block_list_checked(&mut self, blocked: bool) {
+        self.rights.over |= blocked;
+    }
+
     /// Returns when the caller's credential expires. Rotating an API key can bring this time forward.
     pub(in crate::websocket) fn expires_at_ms(&self) -> u64 {
         self.caller.expires_at_ms

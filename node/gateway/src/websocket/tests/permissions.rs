@@ -63,6 +63,19 @@ async fn revoked_access_closes_socket_with_1008() {
 }
 
 #[tokio::test]
+async fn blocking_a_customer_closes_their_idle_socket() {
+    let world = World::new(1);
+    let settings = GatewaySettings {
+        idle: Duration::from_secs(4),
+        ..GatewaySettings::default()
+    };
+    let node = serve(&world, 1, settings).await;
+    let mut ann = Raw::greeted(node, "customer:ann", 1).await;
+    world.blocked.store(true, Ordering::Relaxed);
+    assert_eq!(ann.closed().await, (1008, "access_ended".to_owned()));
+}
+
+#[tokio::test]
 async fn leaving_a_queue_ends_subscriptions_but_keeps_connection() {
     let world = World::new(2);
     let node = serve(&world, 1, GatewaySettings::default()).await;

@@ -50,6 +50,8 @@ pub(super) struct World {
     pub leaderless: AtomicBool,
     /// Whether the tenant's signing key has been deleted.
     pub no_key: AtomicBool,
+    /// Whether every customer is on the block list.
+    pub blocked: AtomicBool,
     pub rights: RightsVersion,
     numbers: AtomicU64,
 }
@@ -148,6 +150,7 @@ impl World {
             faults_percent: AtomicU64::new(0),
             leaderless: AtomicBool::new(false),
             no_key: AtomicBool::new(false),
+            blocked: AtomicBool::new(false),
             rights: RightsVersion::default(),
             numbers: AtomicU64::new(1),
         });
@@ -433,6 +436,13 @@ impl CommandExecutor for Node {
 
 #[async_trait]
 impl GatewayBackend for Node {
+    async fn check_customer(&self, _identity: &Identity) -> Result<(), Problem> {
+        if self.world.blocked.load(Ordering::Relaxed) {
+            return Err(Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked"));
+        }
+        Ok(())
+    }
+
     /// Accepts `customer:<name>`, `agent:<number or name>` and `supervisor:<number or name>`, optionally followed by
     /// `@<expiry in ms>` or ` from <origin>`.
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {

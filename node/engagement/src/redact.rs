@@ -89,7 +89,9 @@ pub async fn redact_entry(
         is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
     });
     let affected = copies.iter().chain([&view]);
-    let affected: Vec<_> = affected.map(|view| HoldTarget::Conversation(view.conversation)).collect();
+    let affected: Vec<_> = affected
+        .map(|view| HoldTarget::Conversation(view.conversation))
+        .collect();
     privacy::must_not_be_held(&state, tenant, &affected).await?;
 
     // The entry itself comes last, so that an interrupted request can be retried.
@@ -102,7 +104,10 @@ pub async fn redact_entry(
     for copy in &copies {
         let conversation = copy.conversation;
         delete_original_emails(&state, &identity, conversation, 0).await?;
-        if let Some((entry, slot)) = state.query(tenant, query::EntryVersion { conversation, seq: 1 }).await? {
+        if let Some((entry, slot)) = state
+            .query(tenant, query::EntryVersion { conversation, seq: 1 })
+            .await?
+        {
             let command = redaction(&identity, copy, (&entry, slot), None)?;
             let _ = state.submit(&identity, RequestKey::own(), command).await?;
         }
@@ -120,17 +125,17 @@ fn redaction(
     let invalid = |detail: &str| Problem::invalid("invalid_value", "/substrings", detail);
     let (kind, body) = match &entry.kind {
         EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
-        EntryKind::Note { agent, body } => (RedactedKind::Note(*agent), Text::from(body)),
+        EntryKind::Note { by, body } => (RedactedKind::Note(by.clone()), Text::from(body)),
         EntryKind::Whisper { agent, body } => (RedactedKind::Whisper(*agent), Text::from(body)),
-        EntryKind::File { .. } if substrings.is_some() => return Err(invalid("a file can only be redacted as a whole")),
+        EntryKind::File { .. } if substrings.is_some() => {
+            return Err(invalid("a file can only be redacted as a whole"));
+        }
         // Its replacement would be visible to the customer, although the entry is not.
         EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => {
             let detail = "redact the email's message instead, or delete this file";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
-        EntryKind::File { author, name, .. } => {
-            (RedactedKind::Message(author.clone()), Text::plain(name.as_str()))
-        }
+        EntryKind::File { author, name, .. } => (RedactedKind::Message(author.clone()), Text::plain(name.as_str())),
         _ => {
             let detail = "only messages, notes and attachments can be redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
@@ -143,7 +148,11 @@ fn redaction(
         Some(parts) if parts.is_empty() || parts.len() > SUBSTRINGS_MAX => {
             return Err(invalid("list between 1 and 32 substrings"));
         }
-        Some(parts) if parts.iter().any(|part| part.is_empty() || !original.contains(part.as_str())) => {
+        Some(parts)
+            if parts
+                .iter()
+                .any(|part| part.is_empty() || !original.contains(part.as_str())) =>
+        {
             return Err(invalid("each substring must occur in the entry"));
         }
         Some(parts) => remove(&original, parts, BODY_MAX_BYTES),
@@ -205,7 +214,9 @@ fn attributes_without(view: &ConversationView, removed: &[String]) -> BTreeMap<S
 /// Applies to a view the changes that the state machine makes to a conversation that is not archived.
 fn view_with(view: &ConversationView, attributes: &BTreeMap<String, String>) -> ConversationView {
     let mut view = view.clone();
-    let changes = attributes.iter().map(|(name, text)| (name.clone(), Value::Text(text.clone())));
+    let changes = attributes
+        .iter()
+        .map(|(name, text)| (name.clone(), Value::Text(text.clone())));
     std::sync::Arc::make_mut(&mut view.attributes).extend(changes);
     let mut features = FeatureState::clone(&view.features);
     if let Some(flow) = features.bot.as_mut().and_then(|bot| bot.flow.as_mut()) {
@@ -258,7 +269,10 @@ mod tests {
     #[test]
     fn overlapping_substrings_are_removed_together() {
         let parts = ["暗証 12", "1234"].map(str::to_owned);
-        assert_eq!(remove("暗証 1234, again 1234.", &parts, 100), "[redacted], again [redacted].");
+        assert_eq!(
+            remove("暗証 1234, again 1234.", &parts, 100),
+            "[redacted], again [redacted]."
+        );
         assert_eq!(remove("nothing", &parts, 4), "noth");
     }
 }

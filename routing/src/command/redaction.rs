@@ -43,8 +43,8 @@ pub struct Redaction {
 pub enum RedactedKind {
     /// A message by this author. A redacted file becomes a message too.
     Message(Author),
-    /// A note by this agent.
-    Note(AgentId),
+    /// A note by this agent or API key.
+    Note(Principal),
     /// A whisper by this agent.
     Whisper(AgentId),
 }

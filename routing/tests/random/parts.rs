@@ -200,7 +200,11 @@ fn platform() -> impl Strategy<Value = Command> {
         }),
         file().prop_map(|file| Command::RemoveFile { file }),
         (conversation(), file(), bytes(), any::<bool>()).prop_map(move |(conversation, file, bytes, erased)| {
-            let file = routing::files::StoredFile { conversation, file, bytes };
+            let file = routing::files::StoredFile {
+                conversation,
+                file,
+                bytes,
+            };
             match erased {
                 true => Command::ReleaseFiles { files: vec![file] },
                 false => Command::DeleteFile { file, by: by() },
@@ -227,7 +231,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 expected: None,
                 prev_for_customer: 0,
                 at_ms: 0,
-                kind: routing::command::RedactedKind::Note(agent),
+                kind: routing::command::RedactedKind::Note(routing::command::Principal::Agent(agent)),
                 body,
                 attributes: Default::default(),
                 archived_view: None,

@@ -35,7 +35,7 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     let body = request.body.clone();
     let kind = match request.kind.clone() {
         RedactedKind::Message(author) => EntryKind::Message { author, body },
-        RedactedKind::Note(agent) => EntryKind::Note { agent, body },
+        RedactedKind::Note(by) => EntryKind::Note { by, body },
         RedactedKind::Whisper(agent) => EntryKind::Whisper { agent, body },
     };
     let is_archived = last_seq.is_none();

@@ -26,6 +26,7 @@ mod status;
 mod tenant;
 mod tenant_lifecycle;
 mod token;
+mod user;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -66,7 +67,7 @@ pub(crate) struct Cli {
 enum Command {
     /// Run a local demo cluster with a sample tenant and simulated customers
     Demo(DemoArgs),
-    /// Run a single-node cluster without writing a configuration file, and print a link to the admin console
+    /// Run a single-node cluster without writing a configuration file, and print a link that creates the owner's account
     Start(start::StartArgs),
     /// Run a node from a configuration file
     Serve(ServeArgs),
@@ -94,6 +95,9 @@ enum Command {
     /// Validate, load, show and export tenants
     #[command(subcommand)]
     Tenant(tenant::TenantCommand),
+    /// Invite people and recover their accounts
+    #[command(subcommand)]
+    User(user::UserCommand),
     /// Export and verify a tenant's audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
@@ -265,6 +269,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Policy(command) => policy::run(command),
         Command::Tenant(command) => tenant::run(command),
         Command::Replay(command) => replay::run(command),
+        Command::User(command) => user::run(command),
         Command::Audit(command) => audit::run(command),
         Command::Campaign(args) => campaign::run(&args),
         Command::Feed(args) => feed::run(&args),

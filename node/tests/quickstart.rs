@@ -59,7 +59,7 @@ fn the_quickstart_commands_work() {
         ["CLUSTER", "API", "ADMIN"].map(|name| format!("KAIWA_NODE__{name}_LISTEN=127.0.0.1:{}", free_port()));
     let start_demo = format!("start KAIWA_ADMIN_KEY= kaiwa demo --port-base {base}");
     let start_node = format!(
-        "stop; start '/admin#token=' env {} kaiwa start; stop",
+        "stop; start '/sign-in#invitation=' env {} kaiwa start; stop",
         listeners.join(" ")
     );
     let (api, admin) = (format!(":{}", base + 102), format!(":{}", base + 202));

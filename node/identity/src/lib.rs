@@ -1,6 +1,6 @@
 //! Staff identity: single sign-on (SSO) with OpenID Connect, provisioning with SCIM, and staff tokens.
 //!
-//! [`IdentityFeature`] installs the routes of all three on a node.
+//! [`IdentityFeature`] installs the routes of all three on a node, and [`accounts::AccountsFeature`] adds built-in accounts.
 //!
 //! # Example
 //!
@@ -18,9 +18,10 @@
 //!
 //! # Out of scope
 //!
-//! This crate stores no user passwords, and supports neither SAML nor SCIM groups. The `engine` crate verifies the
+//! This crate supports neither SAML nor SCIM groups. The `engine` crate verifies the
 //! tokens of API requests, and `protocol` defines the access rules.
 
+pub mod accounts;
 pub mod admin_routes;
 pub mod api_keys;
 mod feature;

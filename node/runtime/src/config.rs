@@ -243,6 +243,19 @@ pub struct FileSettings {
     pub clamd_fail_open: bool,
 }
 
+/// The `[mail]` settings, which name the mail server for invitations and password resets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MailSettings {
+    /// The `smtp://` or `smtps://` URL of the mail server, or `None` to send no account email.
+    pub smtp_url: Option<String>,
+    /// The sender, such as `kaiwa <no-reply@chat.example>`. Required if `smtp_url` is set.
+    pub from: Option<String>,
+    /// The user name for SMTP authentication.
+    pub username: Option<String>,
+    /// The password that belongs to `username`.
+    pub password: Option<Secret>,
+}
+
 /// The `[log]` settings, which control the process's log output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSettings {
@@ -293,6 +306,8 @@ pub struct NodeConfig {
     pub files: FileSettings,
     /// The private destinations that tenants may configure (`egress.allow`).
     pub egress: Allowlist,
+    /// The mail server for invitations and password resets.
+    pub mail: MailSettings,
     /// The log filter and output format.
     pub log: LogSettings,
     /// The settings for exporting OpenTelemetry traces.
@@ -541,6 +556,7 @@ impl<'a> Draft<'a> {
         self.finish_times(errors);
         self.finish_origins(errors);
         self.finish_files(errors);
+        self.finish_mail(errors);
         self.finish_tls(errors);
         errors.is_empty().then_some(self.config)
     }
@@ -666,6 +682,43 @@ impl<'a> Draft<'a> {
                 format!("`{clamd}` is not a valid clamd address"),
                 right,
             );
+        }
+    }
+
+    fn finish_mail(&self, errors: &mut InputErrors) {
+        let mail = &self.config.mail;
+        let required = [
+            (
+                "mail.from",
+                mail.from.is_some(),
+                "mail.smtp_url",
+                mail.smtp_url.is_some(),
+            ),
+            (
+                "mail.username",
+                mail.username.is_some(),
+                "mail.password",
+                mail.password.is_some(),
+            ),
+            (
+                "mail.password",
+                mail.password.is_some(),
+                "mail.username",
+                mail.username.is_some(),
+            ),
+        ];
+        for (path, is_set, other, is_other_set) in required {
+            if is_other_set && !is_set {
+                let hint = format!("this setting is required when `{other}` is set");
+                errors.add(InputLocation::File, path, "missing", hint);
+            }
+        }
+        // The URL is not redacted in output, so it must not contain credentials.
+        let is_valid = |url: &str| (url.starts_with("smtp://") || url.starts_with("smtps://")) && !url.contains('@');
+        if mail.smtp_url.as_deref().is_some_and(|url| !is_valid(url)) {
+            let path = "mail.smtp_url";
+            let hint = "use a URL without credentials, such as \"smtps://mail.example\"";
+            errors.add(self.place_of(path), path, "not a valid SMTP URL", hint);
         }
     }
 

@@ -510,6 +510,16 @@ pub fn auth_failure(reason: &'static str) {
     counter!("kaiwa_auth_failures_total", "reason" => reason).increment(1);
 }
 
+/// Counts an attempt to sign in to a built-in account, by method and outcome.
+pub fn sign_in_attempt(method: &'static str, outcome: &'static str) {
+    counter!("kaiwa_sign_in_attempts_total", "method" => method, "outcome" => outcome).increment(1);
+}
+
+/// Counts an invitation or password reset email, by outcome: `sent`, `failed` or `not_configured`.
+pub fn account_email(kind: &'static str, outcome: &'static str) {
+    counter!("kaiwa_account_emails_total", "kind" => kind, "outcome" => outcome).increment(1);
+}
+
 /// Counts a sign-in, by method, such as `password` or `sso`.
 pub fn session_started(method: &'static str) {
     counter!("kaiwa_sessions_started_total", "method" => method).increment(1);

@@ -9,6 +9,7 @@ use engagement::EngagementFeature;
 use engine::Feature;
 use files::FilesFeature;
 use identity::IdentityFeature;
+use identity::accounts::AccountsFeature;
 use runtime::config::NodeConfig;
 use voice::VoiceFeature;
 use webhooks::WebhooksFeature;
@@ -22,6 +23,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(AutomationFeature),
         Arc::new(VoiceFeature),
         Arc::new(IdentityFeature::new(config)),
+        Arc::new(AccountsFeature::new(&config.mail)?),
         Arc::new(EngagementFeature),
     ])
 }

@@ -140,6 +140,7 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
     let hidden = [
         (ADMIN_KEYS, other_keys),
         (FILES_SECRET, other_secret),
+        ("mail.password", running.mail.password != read.mail.password),
         (ENCRYPTION_KEYS, running.encryption_keys != read.encryption_keys),
     ];
     let is_other = |change: &ChangeBody| change.from != change.to || hidden.contains(&(&change.setting, true));

@@ -1,17 +1,21 @@
 //! `kaiwa start`: runs a single-node cluster with a generated configuration.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use reqwest::Method;
+use routing::ids::TenantId;
 use runtime::config::NodeConfig;
 use serde_json::json;
 
 use super::admin::{Admin, AdminArgs, KeyArg};
+use super::tenant::tenants;
 use super::{CliError, ServeArgs, print_line, serve};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const DEFAULT_API_PORT: u16 = 8000;
 
 #[derive(Debug, Args)]
 pub(super) struct StartArgs {
@@ -42,12 +46,18 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
     let data_dir = json!(dir.canonicalize()?.join("node").to_string_lossy());
     let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
     let encryption_key = runtime::secrets::random_secret();
+    let listen = std::env::var("KAIWA_NODE__API_LISTEN")
+        .ok()
+        .and_then(|address| address.parse::<SocketAddr>().ok());
+    let port = listen.map_or(DEFAULT_API_PORT, |address| address.port());
     let text = format!(
         "# Written by `kaiwa start`. Run `kaiwa config default` to see all settings.\n\n\
          [node]\nid = 1\ndata_dir = {data_dir}\n\n\
          # A single node has no peer traffic. Configure TLS certificates before adding nodes.\n\
          [tls]\ninsecure_plaintext = true\n\n\
-         [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\n\
+         [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\
+         # Sign-in links use this URL. Passkeys need a host name, not an IP address.\n\
+         public_url = \"http://localhost:{port}\"\n\n\
          # Tenants can use only public addresses. Uncomment this to reach services on this machine.\n\
          # [egress]\n# allow = [\"127.0.0.0/8\", \"::1\"]\n\n\
          # Keep a copy of this key. A backup cannot be used without it.\n\
@@ -58,13 +68,13 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
     ::cluster::private::write_file(file, &text)
 }
 
-/// Waits for the node to start, initializes the cluster on the first run, and prints a link to the admin console.
+/// Waits for the node to start, initializes the cluster on the first run, and prints how to sign in.
 async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
     let url = format!("http://{}", config.node.admin_listen);
     let key = config.auth.admin_keys.first().map(|key| key.key.clone());
     let admin = Admin::new(&AdminArgs {
         admin: url.clone(),
-        key: KeyArg { key: key.clone() },
+        key: KeyArg { key },
     })?;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -81,10 +91,36 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
             break;
         }
     }
+    let link = match setup_link(&admin).await? {
+        Some(link) => format!("Create your account  {link}"),
+        None => format!("Sign in              {}/sign-in", config.auth.public_url),
+    };
     print_line(&format!(
-        "kaiwa is running as a single node, configured by {}\n\n  Open  {url}/admin#token={}\n\nPress Ctrl-C to stop. Run the same command to restart with the same data.",
+        "kaiwa is running as a single node, configured by {}\n\n  {link}\n  \
+         Setup wizard         {url}/admin?page=guide (asks for the admin key in that file)\n\n\
+         Press Ctrl-C to stop. Run the same command to restart with the same data.",
         file.display(),
-        key.unwrap_or_default()
     ));
     Ok(())
+}
+
+/// Creates the first workspace if there is none, and returns a new link with which its owner creates an account. Returns
+/// `None` if an owner already has one.
+async fn setup_link(admin: &Admin) -> Result<Option<String>, CliError> {
+    let tenant = match tenants(admin).await?.iter().map(|row| row.id).min() {
+        Some(tenant) => tenant,
+        None => {
+            let tenant = TenantId(runtime::clock::new_id());
+            let (path, body) = (format!("/v1/admin/tenants/{tenant}"), json!({"name": "My workspace"}));
+            admin.call_until_done(Method::PUT, &path, Some(&body)).await?;
+            tenant
+        }
+    };
+    let path = format!("/v1/admin/tenants/{tenant}/invitations");
+    let body = json!({"name": "Owner", "role": "owner"});
+    match admin.call_until_done(Method::POST, &path, Some(&body)).await {
+        Ok(invitation) => Ok(invitation["url"].as_str().map(str::to_owned)),
+        Err(CliError::Refused(refusal)) if refusal.status == 409 => Ok(None),
+        Err(error) => Err(error),
+    }
 }

@@ -86,6 +86,9 @@ fn shown(setting: &Setting) -> (&'static str, &'static str) {
         ("files.endpoint_url", _) => ("# ", "\"http://127.0.0.1:8333\""),
         ("files.access_key" | "files.secret_key", _) => ("# ", "\"…\""),
         ("files.clamd", _) => ("# ", "\"/run/clamav/clamd.ctl\""),
+        ("mail.smtp_url", _) => ("# ", "\"smtps://mail.example\""),
+        ("mail.from", _) => ("# ", "\"kaiwa <no-reply@chat.example>\""),
+        ("mail.username" | "mail.password", _) => ("# ", "\"…\""),
         ("tracing.otlp_url", _) => ("# ", "\"http://127.0.0.1:4318\""),
         (_, default) => ("", default),
     }

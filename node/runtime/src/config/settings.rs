@@ -74,6 +74,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "egress",
         "Outbound requests to addresses that tenants configure. These settings must be the same on all nodes.",
     ),
+    (
+        "mail",
+        "The mail server for invitations and password resets. Without one, administrators copy the links.",
+    ),
     ("log", "Log output. Logs never contain message bodies or tokens."),
     (
         "tracing",
@@ -738,6 +742,39 @@ pub const SETTINGS: &[Setting] = &[
               they are not public. Every tenant can reach every port of what is listed. Reloaded on SIGHUP.",
     },
     Setting {
+        section: "mail",
+        key: "smtp_url",
+        kind: Kind::Text(|d, v| d.config.mail.smtp_url = Some(v)),
+        default: "",
+        needed: false,
+        doc: "URL of the mail server: `smtps://HOST` for TLS, `smtp://HOST?tls=required` for STARTTLS, or \
+              `smtp://HOST` for an unencrypted local relay. A port is optional. If not set, no account email is sent.",
+    },
+    Setting {
+        section: "mail",
+        key: "from",
+        kind: Kind::Text(|d, v| d.config.mail.from = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Sender of account email, such as `kaiwa <no-reply@chat.example>`. Required if `smtp_url` is set.",
+    },
+    Setting {
+        section: "mail",
+        key: "username",
+        kind: Kind::Text(|d, v| d.config.mail.username = Some(v)),
+        default: "",
+        needed: false,
+        doc: "User name for SMTP authentication.",
+    },
+    Setting {
+        section: "mail",
+        key: "password",
+        kind: Kind::Secret(|d, v| d.config.mail.password = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Password that belongs to `username`. Prefer its environment variable. It is redacted in all output.",
+    },
+    Setting {
         section: "log",
         key: "filter",
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
@@ -840,6 +877,7 @@ pub fn blank() -> NodeConfig {
             clamd_fail_open: false,
         },
         egress: Allowlist::default(),
+        mail: super::MailSettings::default(),
         log: LogSettings {
             filter: String::new(),
             format: LogFormat::Text,

@@ -307,6 +307,14 @@ pub const METRICS: &[Metric] = &[
         "Clients disconnected because they read too slowly.",
     ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
+    counter(
+        "kaiwa_sign_in_attempts_total",
+        "Attempts to sign in to built-in accounts, by method and outcome.",
+    ),
+    counter(
+        "kaiwa_account_emails_total",
+        "Invitation and password reset emails, by kind and outcome.",
+    ),
     counter("kaiwa_sessions_started_total", "Sign-ins of staff, by method."),
     counter(
         "kaiwa_rate_limited_total",
@@ -514,6 +522,18 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_actor_mailbox_rejected_total", &[("actor_type", "supervisor")]),
     ("kaiwa_messages_redelivered_total", &[]),
     ("kaiwa_slow_consumer_disconnects_total", &[("kind", "client")]),
+    (
+        "kaiwa_sign_in_attempts_total",
+        &[("method", "password"), ("outcome", "failure")],
+    ),
+    (
+        "kaiwa_account_emails_total",
+        &[("kind", "invitation"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_account_emails_total",
+        &[("kind", "password_reset"), ("outcome", "failed")],
+    ),
     ("kaiwa_sessions_started_total", &[("method", "password")]),
     ("kaiwa_auth_failures_total", &[("reason", "expired")]),
     ("kaiwa_auth_failures_total", &[("reason", "bad_signature")]),

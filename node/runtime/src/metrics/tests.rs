@@ -57,6 +57,8 @@ fn report_everything() {
     slow_consumer_disconnect("bytes");
     auth_failure("expired");
     session_started("password");
+    sign_in_attempt("password", "success");
+    account_email("invitation", "sent");
     rate_limited("connections");
     budget_exhausted("connections", "address");
     blocked("email");

@@ -38,14 +38,19 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   if (!people.length) throw new Error(t("Name at least one agent."));
   if (days && hours.from_minute >= hours.to_minute) throw new Error(t("The hours have to end after they begin."));
   const { tenants } = await call("GET", "/v1/admin/tenants", undefined, { quiet: true });
+  // `kaiwa start` creates one workspace, with an owner and no queues.
+  if (tenants.length === 1 && !(await call("GET", `/v1/admin/tenants/${tenants[0].id}/queues`)).queues.length) idOf("ten", undefined, tenants[0].id);
   if (tenants.some(({ id, name }) => name === company && id !== idOf("ten"))) throw new Error(t("There is a tenant of this name."));
   session.tenant = idOf("ten");
   await call("PUT", of(""), { name: company });
   if (days) await call("PUT", of(`/calendars/${idOf("cal")}`), officeHours("office", Number(days), hours));
   await call("PUT", of(`/queues/${idOf("que")}`), { name: queue, ...(days ? { calendar: idOf("cal"), when_closed: "wait" } : {}) });
   const links = [];
+  const { agents: members } = await get("/agents");
   for (const name of people) {
-    await call("PUT", of(`/agents/${idOf("agt", name)}`), { name, queues: [idOf("que")], role: name === people[0] ? "supervisor" : "agent" });
+    const owner = members.find(({ settings }) => settings.name === name && settings.role === "owner");
+    if (owner) idOf("agt", name, owner.id);
+    await call("PUT", of(`/agents/${idOf("agt", name)}`), { name, queues: [idOf("que")], role: owner ? "owner" : name === people[0] ? "supervisor" : "agent" });
     links.push({ name, ...(await deskLink(idOf("agt", name))) });
   }
   // Said now, so that a second queue changes nothing by itself.
@@ -88,7 +93,7 @@ async function show(view) {
   const [asked, ids] = [questions(), {}];
   const begin = async () => {
     if (!asked.reportValidity()) return;
-    const links = await setUp(Object.fromEntries(new FormData(asked)), (prefix, name) => (ids[`${prefix} ${name}`] ??= newId(prefix)));
+    const links = await setUp(Object.fromEntries(new FormData(asked)), (prefix, name, existing) => (ids[`${prefix} ${name}`] ??= existing ?? newId(prefix)));
     await view.tenantMade();
     await firstChat(view, links);
   };

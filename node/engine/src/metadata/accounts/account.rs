@@ -54,6 +54,8 @@ pub struct Account {
     pub totp_last_step: u64,
     /// The number of consecutive wrong second-factor codes.
     pub failed_second_factors: u32,
+    /// The time before which no TOTP code is checked, after too many wrong ones, in Unix milliseconds.
+    pub second_factor_retry_at_ms: Millis,
     /// The hashes of the unused recovery codes.
     pub recovery_codes: Vec<TokenHash>,
     /// The registered passkeys.

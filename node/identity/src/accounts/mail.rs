@@ -1,0 +1,140 @@
+//! Invitation and password reset emails, sent through the operator's mail server.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::http::HeaderMap;
+use axum::http::header::ACCEPT_LANGUAGE;
+use lettre::message::Mailbox;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::transport::smtp::authentication::Credentials;
+use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
+use runtime::config::MailSettings;
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The language of an account email.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum AccountEmailLanguage {
+    /// English.
+    En,
+    /// Japanese.
+    Ja,
+}
+
+impl AccountEmailLanguage {
+    /// Returns the language that the request's browser prefers.
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        match headers.get(ACCEPT_LANGUAGE) {
+            Some(value) if value.as_bytes().starts_with(b"ja") => Self::Ja,
+            _ => Self::En,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Template {
+    Invitation,
+    PasswordReset,
+}
+
+impl Template {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Invitation => "invitation",
+            Self::PasswordReset => "password_reset",
+        }
+    }
+}
+
+/// An email that carries a link.
+pub(super) struct Email<'a> {
+    pub(super) template: Template,
+    pub(super) language: AccountEmailLanguage,
+    pub(super) to: &'a str,
+    pub(super) url: &'a str,
+}
+
+impl Email<'_> {
+    /// Returns the subject and the body.
+    fn render(&self, workspace: &str) -> (String, String) {
+        let (workspace, url) = (workspace.replace(char::is_control, " "), self.url);
+        match (self.template, self.language) {
+            (Template::Invitation, AccountEmailLanguage::En) => (
+                format!("Join {workspace} on kaiwa"),
+                format!(
+                    "You have been invited to the workspace \"{workspace}\".\n\nChoose a password to get started:\n\n{url}\n\n\
+                     The link works once and expires in 7 days. If you did not expect it, ignore this email.\n"
+                ),
+            ),
+            (Template::Invitation, AccountEmailLanguage::Ja) => (
+                format!("kaiwa「{workspace}」への招待"),
+                format!(
+                    "ワークスペース「{workspace}」に招待されました。\n\n次のリンクからパスワードを設定してください。\n\n{url}\n\n\
+                     リンクは7日間、1回のみ有効です。お心当たりがない場合は、このメールを破棄してください。\n"
+                ),
+            ),
+            (Template::PasswordReset, AccountEmailLanguage::En) => (
+                format!("Reset your password for {workspace}"),
+                format!(
+                    "Choose a new password for the workspace \"{workspace}\":\n\n{url}\n\n\
+                     The link works once and expires in 1 hour. If you did not request it, ignore this email. \
+                     Your password has not changed.\n"
+                ),
+            ),
+            (Template::PasswordReset, AccountEmailLanguage::Ja) => (
+                format!("「{workspace}」のパスワード再設定"),
+                format!(
+                    "次のリンクから、ワークスペース「{workspace}」の新しいパスワードを設定してください。\n\n{url}\n\n\
+                     リンクは1時間、1回のみ有効です。お心当たりがない場合は、このメールを破棄してください。パスワードは変更されていません。\n"
+                ),
+            ),
+        }
+    }
+}
+
+/// The operator's mail server. Tenants cannot choose its address, so it is not subject to the egress rules.
+pub(super) struct Mailer {
+    transport: AsyncSmtpTransport<Tokio1Executor>,
+    from: Mailbox,
+}
+
+impl Mailer {
+    /// Returns `None` if no mail server is configured.
+    pub(super) fn new(settings: &MailSettings) -> anyhow::Result<Option<Self>> {
+        let (Some(url), Some(from)) = (&settings.smtp_url, &settings.from) else {
+            return Ok(None);
+        };
+        let mut builder = AsyncSmtpTransport::<Tokio1Executor>::from_url(url).context("mail.smtp_url")?;
+        if let (Some(username), Some(password)) = (&settings.username, &settings.password) {
+            builder = builder.credentials(Credentials::new(username.clone(), password.0.clone()));
+        }
+        Ok(Some(Self {
+            transport: builder.build(),
+            from: from.parse::<Mailbox>().context("mail.from")?,
+        }))
+    }
+
+    pub(super) async fn send(&self, workspace: &str, email: &Email<'_>) -> anyhow::Result<()> {
+        let (subject, body) = email.render(workspace);
+        let id = format!("<{:032x}@{}>", rand::random::<u128>(), self.from.email.domain());
+        let automatic = HeaderValue::new(
+            HeaderName::new_from_ascii_str("Auto-Submitted"),
+            "auto-generated".to_owned(),
+        );
+        let message = Message::builder()
+            .from(self.from.clone())
+            .to(Mailbox::new(None, email.to.parse()?))
+            .subject(subject)
+            .message_id(Some(id))
+            .raw_header(automatic)
+            .header(ContentType::TEXT_PLAIN)
+            .body(body)?;
+        let sent = tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await;
+        sent.context("the mail server did not respond in time")??;
+        Ok(())
+    }
+}

@@ -58,7 +58,7 @@ impl fmt::Debug for KeyArg {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ApiError {
-    status: u16,
+    pub(super) status: u16,
     code: String,
     detail: String,
     errors: Vec<FieldError>,

@@ -14,6 +14,7 @@ import argparse
 import json
 import os
 import re
+import secrets
 import shutil
 import signal
 import socket
@@ -25,6 +26,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+from contextlib import suppress
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
@@ -92,7 +94,8 @@ class Cluster:
         subprocess.run(words, input=DISK, text=True, check=True)
         self.certify(400)
         https = f'api_tls_cert_file = "{folder}/page.pem"\napi_tls_key_file = "{folder}/page.key"\n'
-        self.nodes = [Server(kaiwa, folder, number) for number in (1, 2, 3)]
+        encryption = f'[encryption]\nkeys = [{{ name = "check", key = "{secrets.token_hex(32)}" }}]\n'
+        self.nodes = [Server(kaiwa, folder, number, more=encryption) for number in (1, 2, 3)]
         one, two, three = self.nodes
         one.file.write_text(one.file.read_text().replace("[tls]", https + "[tls]"))
         three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
@@ -499,6 +502,67 @@ def webhook_behind(cluster):
     cluster.nodes[0].ask("DELETE", f"{resources}/webhook/crm")
 
 
+def reconfigure(node, **environment):
+    """Restarts a node with other settings, and waits until it is ready."""
+    node.restart(**environment)
+    wait_for(f"{node.admin}/readyz")
+
+
+def passwords_guessed(cluster):
+    attempt = {"workspace": cluster.tenant, "email": "nobody@example.org", "password": "not the password"}
+    statuses = [cluster.call("POST", "/v1/login/password", "", attempt)[0] for _ in range(100)]
+    assert set(statuses) == {401, 429}, statuses
+    yield
+
+
+def visitor_budget_exhausted(cluster):
+    reconfigure(cluster.nodes[1], KAIWA_ABUSE__EXEMPT="192.0.2.1", KAIWA_ABUSE__TOKENS_PER_HOUR="[0, 0, 1]")
+    statuses = [cluster.call("POST", f"/v1/widgets/{cluster.tenant}/shop", "", {"token": None})[0] for _ in range(50)]
+    assert set(statuses) == {200, 429}, statuses
+    yield
+    reconfigure(cluster.nodes[1])
+
+
+def private_address(cluster):
+    provider = f"/v1/admin/tenants/{cluster.tenant}/resources/llm_provider/private"
+    with suppress(RuntimeError):
+        cluster.nodes[0].ask("PUT", provider, {"url": "http://10.0.0.9/v1", "model": "none"})
+    yield
+
+
+def secrets_unprotected(cluster):
+    node, tenant = cluster.nodes[2], f"/v1/admin/tenants/ten_{secrets.token_hex(16)}"
+    reconfigure(node, KAIWA_ENCRYPTION__KEYS="[]")
+    node.ask("PUT", tenant, {"name": "unprotected"})
+    node.ask("PUT", f"{tenant}/resources/secret/crm", {"value": secrets.token_hex(16)})
+    yield
+    reconfigure(node)
+    node.run("cluster", "rotate-key")
+
+
+def encryption_key_missing(cluster):
+    cluster.nodes[2].restart(KAIWA_ENCRYPTION__KEYS="[]")
+    yield
+    reconfigure(cluster.nodes[2])
+
+
+def mail_server_down(cluster):
+    node, [port] = cluster.nodes[0], free_ports(1)
+    reconfigure(node, KAIWA_MAIL__SMTP_URL=f"smtp://127.0.0.1:{port}", KAIWA_MAIL__FROM="kaiwa@example.org")
+    node.ask("POST", f"/v1/admin/tenants/{cluster.tenant}/invitations", {"email": "mia@example.org", "name": "invited"})
+    yield
+    reconfigure(node)
+
+
+def quota_reached(cluster):
+    quotas, agent = f"/v1/admin/tenants/{cluster.tenant}/quotas", cluster.token("agent", "you")
+    cluster.nodes[1].ask("PUT", quotas, {"requests_per_second": 1})
+    for _ in range(50):
+        cluster.call("GET", "/v1/me", agent)
+    yield
+    cluster.nodes[1].ask("PUT", quotas, {"requests_per_second": None})
+
+
 # The scenario for each alert. A scenario is a generator that injects a fault, yields until the alert fires, and then applies the fix.
 WALKS = {
     # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store and would not start.
@@ -530,6 +594,13 @@ WALKS = {
     "KaiwaSlowConsumers": clients_cut_off,
     "KaiwaRoutingLatencyHigh": decisions_slow,
     "KaiwaWebhookLagHigh": webhook_behind,
+    "KaiwaSignInFailuresHigh": passwords_guessed,
+    "KaiwaAnonymousBudgetExhausted": visitor_budget_exhausted,
+    "KaiwaEgressRefused": private_address,
+    "KaiwaSecretsNotEncrypted": secrets_unprotected,
+    "KaiwaEncryptionKeyMissing": encryption_key_missing,
+    "KaiwaAccountEmailFailing": mail_server_down,
+    "KaiwaQuotaReached": quota_reached,
 }
 
 

@@ -149,3 +149,103 @@ tests:
               summary: Failed requests are exhausting the monthly error budget
               runbook: docs/operators/runbooks.md#kaiwaerrorbudgetburn
       - { eval_time: 89m, alertname: KaiwaLatencyBudgetBurn }
+
+  - name: password guessing fires an alert even while it is throttled, but a shift that signs in does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_sign_in_attempts_total{instance="a", method="password", outcome="success"}', values: '0+600x60' }
+      - { series: 'kaiwa_sign_in_attempts_total{instance="a", method="password", outcome="failure"}', values: '0+20x60' }
+      - { series: 'kaiwa_sign_in_attempts_total{instance="b", method="password", outcome="throttled"}', values: '0x15 300+300x14 4500x30' }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: KaiwaSignInFailuresHigh }
+      - eval_time: 28m
+        alertname: KaiwaSignInFailuresHigh
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Many sign-in attempts are failing
+              runbook: docs/operators/runbooks.md#kaiwasigninfailureshigh
+      - { eval_time: 45m, alertname: KaiwaSignInFailuresHigh }
+
+  - name: an exhausted budget of a tenant fires an alert, but that of one address does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_budget_refusals_total{instance="a", budget="tokens_per_hour", scope="address"}', values: '0+6000x60' }
+      - { series: 'kaiwa_budget_refusals_total{instance="a", budget="conversations_per_hour", scope="tenant"}', values: '_x15 60+60x14 900x30' }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: KaiwaAnonymousBudgetExhausted }
+      - eval_time: 28m
+        alertname: KaiwaAnonymousBudgetExhausted
+        exp_alerts:
+          - exp_labels: { instance: a, budget: conversations_per_hour, severity: page }
+            exp_annotations:
+              summary: 'a is refusing anonymous visitors: conversations_per_hour'
+              runbook: docs/operators/runbooks.md#kaiwaanonymousbudgetexhausted
+      - { eval_time: 45m, alertname: KaiwaAnonymousBudgetExhausted }
+
+  - name: a data key without protection or without its encryption key fires an alert, but a rotation does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_data_keys{instance="a", state="previous"}', values: '3x60' }
+      - { series: 'kaiwa_data_keys{instance="a", state="unwrapped"}', values: '0x20 1x19 0x20' }
+      - { series: 'kaiwa_data_keys{instance="b", state="unavailable"}', values: '0x20 2x19 0x20' }
+    alert_rule_test:
+      - { eval_time: 19m, alertname: KaiwaSecretsNotEncrypted }
+      - { eval_time: 19m, alertname: KaiwaEncryptionKeyMissing }
+      - eval_time: 23m
+        alertname: KaiwaEncryptionKeyMissing
+        exp_alerts:
+          - exp_labels: { instance: b, severity: page }
+            exp_annotations:
+              summary: b cannot decrypt the secrets of some tenants
+              runbook: docs/operators/runbooks.md#kaiwaencryptionkeymissing
+      - eval_time: 38m
+        alertname: KaiwaSecretsNotEncrypted
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: The secrets of some tenants are not protected by an encryption key
+              runbook: docs/operators/runbooks.md#kaiwasecretsnotencrypted
+      - { eval_time: 45m, alertname: KaiwaSecretsNotEncrypted }
+      - { eval_time: 45m, alertname: KaiwaEncryptionKeyMissing }
+
+  - name: one refused address or failed account email fires an alert, but the absence of a mail server does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_egress_refused_total{instance="a"}', values: '0x10 1x80' }
+      - { series: 'kaiwa_account_emails_total{instance="a", kind="invitation", outcome="not_configured"}', values: '0+1x90' }
+      - { series: 'kaiwa_account_emails_total{instance="b", kind="invitation", outcome="failed"}', values: '0x10 1x80' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaEgressRefused }
+      - { eval_time: 9m, alertname: KaiwaAccountEmailFailing }
+      - eval_time: 15m
+        alertname: KaiwaEgressRefused
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: A tenant uses an address that is not allowed
+              runbook: docs/operators/runbooks.md#kaiwaegressrefused
+      - eval_time: 15m
+        alertname: KaiwaAccountEmailFailing
+        exp_alerts:
+          - exp_labels: { instance: b, severity: ticket }
+            exp_annotations:
+              summary: b failed to send invitation or password reset emails
+              runbook: docs/operators/runbooks.md#kaiwaaccountemailfailing
+      - { eval_time: 80m, alertname: KaiwaEgressRefused }
+      - { eval_time: 80m, alertname: KaiwaAccountEmailFailing }
+
+  - name: repeated quota rejections fire an alert, but a few do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_quota_rejections_total{instance="a"}', values: '0x5 3x14 8+5x9 53x30' }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: KaiwaQuotaReached }
+      - eval_time: 28m
+        alertname: KaiwaQuotaReached
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Requests are rejected because a tenant has reached a quota
+              runbook: docs/operators/runbooks.md#kaiwaquotareached
+      - { eval_time: 55m, alertname: KaiwaQuotaReached }

@@ -183,6 +183,54 @@ groups:
         annotations:
           summary: 'A webhook of {{ $labels.tenant }} is more than an hour behind'
           runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh
+  - name: kaiwa-security
+    rules:
+      - alert: KaiwaSignInFailuresHigh
+        expr: 'sum(rate(kaiwa_sign_in_attempts_total{outcome=~"failure|throttled"}[5m])) > 1'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Many sign-in attempts are failing'
+          runbook: docs/operators/runbooks.md#kaiwasigninfailureshigh
+      - alert: KaiwaAnonymousBudgetExhausted
+        expr: 'sum by (instance, budget) (rate(kaiwa_budget_refusals_total{scope=~"tenant|node"}[5m])) > 0.1'
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} is refusing anonymous visitors: {{ $labels.budget }}'
+          runbook: docs/operators/runbooks.md#kaiwaanonymousbudgetexhausted
+      - alert: KaiwaEgressRefused
+        expr: 'sum(increase(kaiwa_egress_refused_total[1h])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A tenant uses an address that is not allowed'
+          runbook: docs/operators/runbooks.md#kaiwaegressrefused
+      - alert: KaiwaSecretsNotEncrypted
+        expr: 'max(kaiwa_data_keys{state="unwrapped"}) > 0'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The secrets of some tenants are not protected by an encryption key'
+          runbook: docs/operators/runbooks.md#kaiwasecretsnotencrypted
+      - alert: KaiwaEncryptionKeyMissing
+        expr: 'sum by (instance) (kaiwa_data_keys{state="unavailable"}) > 0'
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} cannot decrypt the secrets of some tenants'
+          runbook: docs/operators/runbooks.md#kaiwaencryptionkeymissing
+      - alert: KaiwaAccountEmailFailing
+        expr: 'sum by (instance) (increase(kaiwa_account_emails_total{outcome="failed"}[1h])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} failed to send invitation or password reset emails'
+          runbook: docs/operators/runbooks.md#kaiwaaccountemailfailing
+      - alert: KaiwaQuotaReached
+        expr: 'sum(increase(kaiwa_quota_rejections_total[15m])) > 10'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Requests are rejected because a tenant has reached a quota'
+          runbook: docs/operators/runbooks.md#kaiwaquotareached
   # Monthly service level objectives (SLOs): 99.9% of HTTP requests return no 5xx status, and 99.9% of commits finish within 250 ms.
   # A burn rate alert fires if the last hour's rate would exhaust the budget in two days, or the last six hours' rate in five days.
   # A shorter window confirms that the problem is ongoing.

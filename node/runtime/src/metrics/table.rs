@@ -555,6 +555,13 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
         &[("listener", "api"), ("reason", "evicted")],
     ),
     ("kaiwa_frames_rejected_total", &[("reason", "too_large")]),
+    (
+        "kaiwa_budget_refusals_total",
+        &[("budget", "tokens_per_hour"), ("scope", "tenant")],
+    ),
+    ("kaiwa_blocked_total", &[("by", "network")]),
+    ("kaiwa_quota_rejections_total", &[]),
+    ("kaiwa_tenants_deleted_total", &[]),
     ("kaiwa_unseal_failures_total", &[("reason", "key_unavailable")]),
     ("kaiwa_unseal_failures_total", &[("reason", "corrupt")]),
     ("kaiwa_config_reloads_total", &[("result", "ok")]),

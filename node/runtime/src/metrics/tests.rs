@@ -78,6 +78,7 @@ fn report_everything() {
     file_store_call("put", true);
     channel_received(true);
     channel_sent("accepted");
+    data_keys("current", 1);
     tls_cert_not_after("node", 1_900_000_000);
 }
 
@@ -319,6 +320,7 @@ fn alerts_and_dashboards_use_existing_buckets() {
         "prometheus/alerts.yml",
         "grafana/kaiwa-cluster.json",
         "grafana/kaiwa-overview.json",
+        "grafana/kaiwa-security.json",
     ] {
         let text = std::fs::read_to_string(root.join(file)).unwrap().replace('\\', "");
         for (at, _) in text.match_indices("_bucket{") {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks SCIM 2.0 agent provisioning with the scim2-tester conformance suite.
+"""Checks SCIM 2.0 users and groups with the scim2-tester conformance suite, and with the requests of Okta and Entra ID.
 
     cargo xtask suite api scim
 
@@ -21,6 +21,34 @@ from scim2_tester import Status, check_server
 KNOWN = ["did not remove attribute 'active'"]
 
 
+def check_provider_requests(http):
+    """Changes a group in the forms that Okta and Entra ID use. Raises `AssertionError` on a wrong response."""
+
+    def send(method, path, body=None, **params):
+        response = http.request(method, path, json=body, params=params)
+        assert response.is_success, f"{method} {path}: {response.text}"
+        return response.json() if response.content else None
+
+    ann, ben = (send("POST", "/Users", {"userName": f"{name}@example.org"})["id"] for name in ("Ann", "Ben"))
+    assert send("GET", "/Users", filter='userName eq "ann@EXAMPLE.org"')["Resources"][0]["id"] == ann
+    group = send("POST", "/Groups", {"displayName": "Billing EU", "externalId": "g-1", "members": []})["id"]
+    for operation, expected in [
+        ({"op": "Add", "path": "members", "value": [{"$ref": None, "value": ann}, {"value": ben}]}, {ann, ben}),
+        ({"op": "Remove", "path": "members", "value": [{"$ref": None, "value": ann}]}, {ben}),
+        ({"op": "remove", "path": f'members[value eq "{ben}"]'}, set()),
+        ({"op": "replace", "path": "members", "value": [{"value": ann, "display": "Ann"}]}, {ann}),
+        ({"op": "replace", "value": {"id": group, "displayName": "Finance"}}, {ann}),
+    ]:
+        members = send("PATCH", f"/Groups/{group}", {"Operations": [operation]}).get("members", [])
+        assert {member["value"] for member in members} == expected, operation
+    for query in ('displayName eq "finance"', 'externalId eq "g-1"'):
+        [found] = send("GET", "/Groups", filter=query, excludedAttributes="members")["Resources"]
+        assert found["id"] == group and "members" not in found, found
+    assert send("GET", f"/Users/{ann}")["groups"] == [{"value": group, "display": "Finance"}]
+    send("DELETE", f"/Groups/{group}")
+    assert "groups" not in send("GET", f"/Users/{ann}")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
@@ -30,7 +58,9 @@ def main():
         login = {"issuer": "https://login.example", "client_id": "kaiwa", "scim_token": key}
         node.ask("PUT", f"/v1/admin/tenants/{tenant}/login", login)
         base = f"http://127.0.0.1:{node.api}/scim/v2/{tenant}"
-        directory = SyncSCIMClient(Client(base_url=base, headers={"Authorization": f"Bearer {key}"}))
+        http = Client(base_url=base, headers={"Authorization": f"Bearer {key}"})
+        check_provider_requests(http)
+        directory = SyncSCIMClient(http)
         directory.discover()
         results = check_server(directory, raise_exceptions=False)
     wrong = [result for result in results if result.status not in (Status.SUCCESS, Status.SKIPPED)]

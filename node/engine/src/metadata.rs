@@ -2,6 +2,7 @@
 //! replica placement.
 
 pub mod accounts;
+mod sso;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -11,7 +12,6 @@ use cluster::codec::{self, CodecError};
 use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
-use protocol::login::Login;
 use protocol::token::{TenantKey, reserved_key};
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use self::accounts::{AccountCommand, Accounts};
+pub use self::sso::SsoConfig;
 
 /// A tenant's entry in the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +81,7 @@ pub struct Placement {
     pub leaving: BTreeSet<u64>,
 }
 
-type Logins = BTreeMap<TenantId, Login>;
+type Logins = BTreeMap<TenantId, SsoConfig>;
 type Staff = BTreeMap<(TenantId, AgentId), Member>;
 
 /// An agent's provisioning data, as set through SCIM or by an administrator.
@@ -160,7 +161,7 @@ pub enum MetadataCommand {
         /// The tenant whose staff use these settings.
         tenant: TenantId,
         /// The new settings, or `None` to turn single sign-on off.
-        login: Option<Login>,
+        login: Option<SsoConfig>,
     },
     /// Updates an agent's provisioning data. Fields that are `None` stay unchanged. Disabling an agent ends their
     /// sessions.
@@ -632,7 +633,7 @@ mod tests {
 
     #[test]
     fn snapshots_round_trip() {
-        let login: Login =
+        let login: protocol::login::Login =
             serde_json::from_str(r#"{"issuer": "https://login.example", "client_id": "kaiwa"}"#).unwrap();
         let (tenant, name) = (TenantId(1), "t".to_owned());
         let put = MetadataCommand::PutTenant {
@@ -652,7 +653,7 @@ mod tests {
             assert_eq!(*restored.own, *state);
         };
         snapshot(&state);
-        let login = Some(login);
+        let login = Some(SsoConfig::new(login, protocol::access::Permissions::ALL));
         assert_eq!(
             state.apply(MetadataCommand::PutLogin { tenant, login }),
             MetadataReply::Done

@@ -9,26 +9,23 @@
 //!
 //! use engine::Feature;
 //! use identity::IdentityFeature;
-//! use runtime::config::NodeConfig;
 //!
-//! fn features(config: &NodeConfig) -> Vec<Arc<dyn Feature>> {
-//!     vec![Arc::new(IdentityFeature::new(config))]
+//! fn features() -> Vec<Arc<dyn Feature>> {
+//!     vec![Arc::new(IdentityFeature::default())]
 //! }
 //! ```
 //!
 //! # Out of scope
 //!
-//! This crate supports neither SAML nor SCIM groups. The `engine` crate verifies the
+//! This crate does not support SAML. The `engine` crate verifies the
 //! tokens of API requests, and `protocol` defines the access rules.
 
 pub mod accounts;
-pub mod admin_routes;
 pub mod api_keys;
 mod feature;
-pub mod oidc;
-pub mod routes;
 pub mod scim;
 pub mod sessions;
+mod sso;
 pub mod staff_tokens;
 
 pub use self::feature::IdentityFeature;

@@ -4,7 +4,7 @@ pub mod routes;
 
 use std::time::Duration;
 
-use axum::http::HeaderValue;
+use axum::http::{HeaderValue, StatusCode};
 use axum::http::header::USER_AGENT;
 use axum::http::request::Parts;
 use engine::AppState;
@@ -28,7 +28,8 @@ const USER_AGENT_MAX_CHARS: usize = 200;
 /// value of the response's `Set-Cookie` header.
 ///
 /// # Errors
-/// Returns 403 if the agent is unknown or disabled. Also fails if the cluster is unavailable.
+/// Returns 403 if the agent is unknown or disabled, or must use single sign-on.
+/// Also fails if the cluster is unavailable.
 pub async fn start(
     state: &AppState,
     tenant: TenantId,
@@ -38,6 +39,12 @@ pub async fn start(
     request: &Parts,
 ) -> Result<HeaderValue, Problem> {
     let identity = staff_identity(&*state.backend, tenant, agent).await?;
+    let metadata = state.backend.metadata();
+    let sso = metadata.logins.get(&tenant);
+    if method != SignInMethod::Sso && sso.is_some_and(|sso| sso.is_required_for(&identity)) {
+        let detail = "this workspace requires single sign-on";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "sso_required", detail));
+    }
     let ClientAddress(address) = ClientAddress::of(&request.extensions);
     let user_agent = request.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
     let (id, now_ms) = (SessionId(rand::random()), clock::now_ms());

@@ -143,7 +143,7 @@ pub fn may_sign(kid: &str, role: Role) -> bool {
     match reserved_key(kid) {
         None => true,
         Some(("widget", _)) => role == Role::Customer,
-        Some(("staff" | "session" | "login", _)) => role != Role::Customer,
+        Some(("staff" | "session", _)) => role != Role::Customer,
         Some(_) => false,
     }
 }

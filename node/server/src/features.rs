@@ -22,7 +22,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(ChannelsFeature { lmtp }),
         Arc::new(AutomationFeature),
         Arc::new(VoiceFeature),
-        Arc::new(IdentityFeature::new(config)),
+        Arc::new(IdentityFeature::default()),
         Arc::new(AccountsFeature::new(&config.mail)?),
         Arc::new(EngagementFeature),
     ])

@@ -19,6 +19,10 @@ pub struct Team {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_items = 64)]
     pub queues: Option<Vec<QueueId>>,
+    /// The name of the corresponding group in the identity provider, if it differs from the team's name. SCIM sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 256)]
+    pub display_name: Option<String>,
     /// The ID of the corresponding group in the identity provider. SCIM sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 256)]

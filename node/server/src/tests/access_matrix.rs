@@ -115,7 +115,6 @@ const OPEN: [&str; 13] = [
     "POST /v1/surveys/{token}",
     "GET /v1/login",
     "GET /v1/login/callback",
-    "POST /v1/login/renew",
     "GET /v1/channels/{tenant}/{channel}",
     "POST /v1/channels/{tenant}/{channel}",
     "GET /v1/widgets/{tenant}/{widget}",

@@ -219,8 +219,7 @@ fn every_operation_is_fully_described() {
             path.starts_with("/v1/"),
             "{here}: security"
         );
-        // Renewal takes its input from a cookie.
-        let takes_body = ["post", "put", "patch"].contains(&method.as_str()) && path != "/v1/login/renew";
+        let takes_body = ["post", "put", "patch"].contains(&method.as_str());
         let content = operation["requestBody"]["content"].as_object().into_iter().flatten();
         let bodies: Vec<_> = content.map(|(media_type, _)| media_type.as_str()).collect();
         let is_file = path.contains("/files") && takes_body;

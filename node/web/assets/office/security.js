@@ -56,7 +56,9 @@ async function showRoles(view) {
   const end = risky(t("Remove"), t("Sign out everybody who came by this login?"), () => call("DELETE", of("/login")).then(() => go({}, t("Removed."))));
   root.append(panel(t("Roles"), table(["role", "rights", "who"].map((name) => plain(name)), rows), make("a", { href: "?page=agents" }, t("Make somebody a supervisor"))),
     panel(t("Your company's login (OpenID Connect)"),
-      ...(login ? [copyable(`${address}/v1/login?tenant=${session.tenant}`), make("p", { className: "banner" }, t("Secrets are never shown. Enter them again before you save, or they are removed."))] : []),
+      ...(login ? [copyable(`${address}/v1/login?workspace=${session.tenant}`), make("p", { className: "banner" }, t("Secrets are never shown. Enter them again before you save, or they are removed."))] : []),
+      quiet(t("Register this redirect URI with your identity provider:")), copyable(`${address}/v1/login/callback`),
+      quiet(t("The provider can grant only permissions that you have. Owners link their own accounts.")),
       edited, buttons(button(t("Save"), save, "primary"), login ? end : "")));
 }
 

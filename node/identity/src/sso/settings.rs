@@ -1,0 +1,200 @@
+//! The admin API for a tenant's single sign-on (SSO) configuration.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use engine::http::caller::Administrator;
+use engine::http::input::{JsonBody, PathParams, unknown_tenant};
+use engine::metadata::accounts::{AccountCommand, SignInMethod};
+use engine::metadata::{MetadataCommand, SsoConfig};
+use engine::service::members::check_can_manage;
+use engine::{AppState, Reply};
+use policy::resources::CustomRole;
+use protocol::access::{Identity, Permission, built_in_role};
+use protocol::login::Login;
+use routing::ids::{AgentId, TenantId};
+use runtime::problem::Problem;
+use runtime::secrets::hash_token;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the admin routes that get, set and remove a tenant's single sign-on configuration.
+pub(crate) fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(get, put, remove)).routes(routes!(unlink))
+}
+
+pub(super) fn not_configured() -> Problem {
+    Problem::not_found("unknown_login", "single sign-on is not configured for this tenant")
+}
+
+/// Returns a tenant's single sign-on (SSO) configuration.
+///
+/// The values of `client_secret` and `scim_token` are never returned.
+///
+/// # Errors
+/// Returns 404 `unknown_login` if the tenant has no single sign-on configuration.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
+    responses((status = 200, body = Login)),
+    extensions(("x-permission" = json!("security:write")))
+)]
+async fn get(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<Login> {
+    let login = state
+        .backend
+        .metadata()
+        .logins
+        .get(&tenant)
+        .map(|config| config.settings.clone())
+        .ok_or_else(not_configured)?;
+    Ok(axum::Json(Login {
+        client_secret: None,
+        scim_token: None,
+        ..login
+    }))
+}
+
+/// Configures single sign-on (SSO) with an OpenID Connect provider.
+///
+/// Staff then sign in at `/v1/login?workspace=…`. Register `/v1/login/callback` under `auth.public_url` as the redirect
+/// URI with the provider. The provider and the SCIM token are limited to the caller's permissions, and never act on
+/// owners. Changing the issuer ends all sessions that began with single sign-on.
+///
+/// # Errors
+/// Returns 403 `forbidden` if the settings would grant more than the caller has, 404 `unknown_tenant` if the tenant
+/// does not exist, and 422 `invalid` if a setting is invalid.
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
+)]
+async fn put(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(mut login): JsonBody<Login>,
+) -> Result<StatusCode, Problem> {
+    let directory = state.backend.metadata();
+    if !directory.tenants.contains_key(&tenant) {
+        return Err(unknown_tenant());
+    }
+    if let Some((field, why)) = login.validation_error() {
+        return Err(Problem::invalid("invalid", format!("/{field}"), why));
+    }
+    let author = admin.within(tenant);
+    check_grants(&state, &author, &login).await?;
+    state.audit_change(&author, "put_login", &login.issuer).await?;
+    if let Some(secret) = &mut login.client_secret {
+        *secret = state.seal(tenant, secret).await?;
+    }
+    login.scim_token = login.scim_token.as_deref().map(hash_token);
+    let previous = directory.logins.get(&tenant);
+    let is_new_issuer = previous.is_some_and(|previous| previous.settings.issuer != login.issuer);
+    let login = Some(SsoConfig::new(login, author.permissions));
+    state
+        .backend
+        .update_metadata(MetadataCommand::PutLogin { tenant, login })
+        .await?;
+    if is_new_issuer {
+        end_sessions(&state, tenant).await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Checks that the settings let the provider do nothing that their author cannot do.
+async fn check_grants(state: &AppState, author: &Identity, login: &Login) -> Result<(), Problem> {
+    if login.scim_token.is_some() || login.required || !login.roles.is_empty() {
+        author.require(Permission::MembersWrite)?;
+    }
+    let mut roles: Vec<_> = login.roles.iter().map(|mapping| ("/roles", &mapping.role)).collect();
+    if !roles.is_empty() {
+        roles.push(("/default_role", &login.default_role));
+    }
+    for (pointer, role) in roles {
+        let permissions = match built_in_role(role) {
+            Some(permissions) => permissions,
+            None => {
+                let unknown = || Problem::invalid("invalid", pointer, format!("the role `{role}` does not exist"));
+                let custom = state.resource::<CustomRole>(author.tenant, role).await?;
+                custom.ok_or_else(unknown)?.permissions.into_iter().collect()
+            }
+        };
+        if !permissions.is_subset(author.permissions.without(Permission::WorkspaceOwn)) {
+            let detail = format!("single sign-on cannot grant `{role}`: it appoints owners, or exceeds your permissions");
+            return Err(Problem::forbidden(detail));
+        }
+    }
+    Ok(())
+}
+
+async fn end_sessions(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    let command = AccountCommand::EndSessionsByMethod(SignInMethod::Sso);
+    Ok(state.change_accounts(tenant, command).await?)
+}
+
+/// Removes a tenant's single sign-on (SSO) configuration.
+///
+/// All staff who signed in through it are signed out immediately.
+///
+/// # Errors
+/// Returns 404 `unknown_login` if the tenant has no single sign-on configuration.
+#[utoipa::path(
+    delete, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
+    responses((status = 204)),
+    extensions(("x-permission" = json!("security:write")))
+)]
+async fn remove(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Result<StatusCode, Problem> {
+    let directory = state.backend.metadata();
+    if !directory.logins.contains_key(&tenant) {
+        return Err(not_configured());
+    }
+    state.audit_change(&admin.within(tenant), "remove_login", "").await?;
+    let login = None;
+    state
+        .backend
+        .update_metadata(MetadataCommand::PutLogin { tenant, login })
+        .await?;
+    end_sessions(&state, tenant).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Unlinks an agent's account from its user at the identity provider.
+///
+/// The agent is signed out everywhere. Their next single sign-on (SSO) counts as the first.
+///
+/// # Errors
+/// Returns 403 `forbidden` if the agent has permissions that the caller lacks.
+#[utoipa::path(
+    delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}/sso", tag = "settings",
+    params(
+        ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
+        ("agent" = String, Path, description = "The agent ID (`agt_…`)")
+    ),
+    responses((status = 204)),
+    extensions(("x-permission" = json!("members:write")))
+)]
+async fn unlink(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
+) -> Result<StatusCode, Problem> {
+    let by = admin.within(tenant);
+    check_can_manage(&state, &by, agent).await?;
+    state.audit_change(&by, "unlink_sso", agent).await?;
+    let update = state.update_account(tenant, agent, |account| {
+        account.sso = None;
+        Ok(())
+    });
+    update.await?;
+    state.end_sessions(tenant, agent, by.session).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

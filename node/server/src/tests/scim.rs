@@ -1,0 +1,103 @@
+//! Tests of provisioning with SCIM. `chaos-tests/counterparts/scim.py` runs a conformance suite.
+
+use policy::resources::Team;
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, TestResponse};
+
+use super::rig;
+
+const TOKEN: &str = "a-scim-token-that-only-the-tests-use";
+
+async fn set_up() -> TestNode {
+    let rig = rig().await;
+    let login = json!({"issuer": "https://login.example", "client_id": "kaiwa", "scim_token": TOKEN});
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/login");
+    rig.admin("PUT", &path, Some(login)).await.ok();
+    rig
+}
+
+async fn scim(rig: &TestNode, method: &str, path: &str, body: Value) -> TestResponse {
+    rig.call(method, &format!("/scim/v2/{OWN_TENANT}/{path}"), TOKEN, body).await
+}
+
+async fn read(rig: &TestNode, path: &str) -> Value {
+    rig.get(&format!("/scim/v2/{OWN_TENANT}/{path}"), TOKEN).await.ok()
+}
+
+async fn patch(rig: &TestNode, path: &str, operation: Value) -> TestResponse {
+    scim(rig, "PATCH", path, json!({"Operations": [operation]})).await
+}
+
+fn members(group: &Value) -> Value {
+    let members = group["members"].as_array().into_iter().flatten();
+    members.map(|member| member["value"].clone()).collect()
+}
+
+#[tokio::test]
+async fn user_names_ignore_case_and_the_email_goes_to_the_account() {
+    let rig = set_up().await;
+    assert_eq!(scim(&rig, "POST", "Users", json!({"userName": "AIKO"})).await.status, 409);
+    let emails = json!([{"value": "home@example.org"}, {"value": "ann@example.org", "primary": true}]);
+    let user = scim(&rig, "POST", "Users", json!({"userName": "Ann", "emails": emails})).await.ok();
+    let found = read(&rig, "Users?filter=userName%20eq%20%22aNN%22").await;
+    assert_eq!(found["Resources"], json!([user]));
+    let metadata = rig.state.backend.metadata();
+    let (agent, account) = metadata.accounts.by_email(OWN_TENANT, "ann@example.org").unwrap();
+    assert_eq!(json!(agent), user["id"]);
+    assert!(!account.email_verified);
+}
+
+#[tokio::test]
+async fn groups_follow_the_patches_of_okta_and_entra_id() {
+    let rig = set_up().await;
+    let body = json!({"displayName": "Billing EU", "members": [{"value": AIKO}]});
+    let group = scim(&rig, "POST", "Groups", body.clone()).await.ok();
+    assert_eq!(scim(&rig, "POST", "Groups", body).await.status, 409);
+    let path = format!("Groups/{}", group["id"].as_str().unwrap());
+    for (operation, expected) in [
+        (json!({"op": "Add", "path": "members", "value": [{"value": BERT}]}), json!([AIKO, BERT])),
+        (json!({"op": "Remove", "path": "members", "value": [{"value": AIKO}]}), json!([BERT])),
+        (json!({"op": "remove", "path": format!("members[value eq \"{BERT}\"]")}), json!([])),
+        (json!({"op": "replace", "path": "members", "value": [{"value": AIKO}]}), json!([AIKO])),
+    ] {
+        assert_eq!(members(&patch(&rig, &path, operation).await.ok()), expected);
+    }
+    assert_eq!(read(&rig, &format!("Users/{AIKO}")).await["groups"][0]["value"], group["id"]);
+    let found = read(&rig, "Groups?excludedAttributes=members&filter=displayName%20eq%20%22billing%20eu%22").await;
+    assert_eq!((&found["totalResults"], &found["Resources"][0]["members"]), (&json!(1), &Value::Null));
+
+    assert_eq!(scim(&rig, "DELETE", &path, json!({})).await.status, 204);
+    assert_eq!(read(&rig, &format!("Users/{AIKO}")).await["groups"], Value::Null);
+}
+
+#[tokio::test]
+async fn a_renamed_group_keeps_its_id_and_queues() {
+    let rig = set_up().await;
+    rig.resource("team", "billing", json!({"queues": [QUEUE]})).await.ok();
+    let id = read(&rig, "Groups").await["Resources"][0]["id"].clone();
+    let rename = json!({"op": "replace", "value": {"id": id, "displayName": "Finance"}});
+    let renamed = patch(&rig, &format!("Groups/{}", id.as_str().unwrap()), rename).await.ok();
+    assert_eq!((&renamed["id"], &renamed["displayName"]), (&id, &json!("Finance")));
+    let team = rig.state.resource::<Team>(OWN_TENANT, "billing").await.unwrap();
+    assert_eq!(team.unwrap().queues, Some(vec![QUEUE]));
+}
+
+#[tokio::test]
+async fn owners_cannot_be_changed() {
+    let rig = set_up().await;
+    // A second owner shows that the refusals do not depend on being the last one.
+    let (owner, _) = (rig.session_with_role("owner").await, rig.session_with_role("owner").await);
+    let path = format!("Users/{}", owner.agent);
+    let before = read(&rig, &path).await;
+    for change in [
+        json!({"active": false}),
+        json!({"userName": "other"}),
+        json!({"emails": [{"value": "other@example.org"}]}),
+    ] {
+        assert_eq!(patch(&rig, &path, json!({"op": "replace", "value": change})).await.status, 403);
+    }
+    assert_eq!(scim(&rig, "DELETE", &path, json!({})).await.status, 403);
+    let group = json!({"displayName": "All", "members": [{"value": owner.agent}, {"value": AIKO}]});
+    assert_eq!(members(&scim(&rig, "POST", "Groups", group).await.ok()), json!([AIKO]));
+    assert_eq!(scim(&rig, "PUT", &path, before.clone()).await.ok(), before);
+}

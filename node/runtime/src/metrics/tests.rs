@@ -79,6 +79,9 @@ fn report_everything() {
     channel_received(true);
     channel_sent("accepted");
     data_keys("current", 1);
+    unseal_failure("corrupt");
+    request_failed(&EngineError::RequestQuotaExceeded { retry_after_ms: 1 });
+    tenant_deleted();
     tls_cert_not_after("node", 1_900_000_000);
 }
 

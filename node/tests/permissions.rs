@@ -103,3 +103,31 @@ async fn revoking_access_closes_sockets_on_every_node() {
         "a socket authenticated with another key must stay open"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changing_a_role_or_team_reaches_open_sockets_on_every_node() {
+    let nodes = Nodes::with_tenant(3, POLICY).await;
+    let role = (
+        "resources/role/lead",
+        json!({"permissions": ["conversations:handle", "conversations:read", "reports:read"]}),
+        json!({"permissions": ["conversations:handle", "reports:read"]}),
+    );
+    let team = ("resources/team/tokyo", json!({}), json!({"queues": []}));
+    for (path, wide, _) in [&role, &team] {
+        nodes.admin(Method::PUT, path, Some(wide.clone())).await;
+    }
+    let lead = json!({"name": "lead", "role": "lead", "teams": ["tokyo"]});
+    let agent = format!("agents/{}", routing::ids::AgentId(99));
+    nodes.admin(Method::PUT, &agent, Some(lead)).await;
+    for (path, wide, narrow) in [role, team] {
+        let mut sockets = Vec::new();
+        for node in 1..=3 {
+            sockets.push(greeted(&nodes, node, "staff", Role::Supervisor, "lead").await);
+        }
+        nodes.admin(Method::PUT, path, Some(narrow)).await;
+        for socket in sockets {
+            ends(socket, path).await;
+        }
+        nodes.admin(Method::PUT, path, Some(wide)).await;
+    }
+}

@@ -30,6 +30,8 @@ pub struct FeatureState {
     pub bot: Option<BotState>,
     /// The customer's Web Push subscription. It is never sent to clients.
     pub push_subscription: Option<PushSubscription>,
+    /// The names of the `staff.` attributes that a bot or an LLM set last. Their values may be the customer's own words.
+    pub automated_attributes: BTreeSet<String>,
 }
 
 impl FeatureState {
@@ -39,7 +41,8 @@ impl FeatureState {
         let external = self.external_participants.iter();
         let external = external.map(|one| one.name.len() + one.reach.address.len() + one.customer.0.len());
         let push = self.push_subscription.iter().map(|push| push.endpoint.len());
-        self.tags.iter().map(String::len).chain(external).chain(push).sum()
+        let names = self.tags.iter().chain(&self.automated_attributes);
+        names.map(String::len).chain(external).chain(push).sum()
     }
 }
 
@@ -54,6 +57,7 @@ static EMPTY: FeatureState = FeatureState {
     external_participants: Vec::new(),
     bot: None,
     push_subscription: None,
+    automated_attributes: BTreeSet::new(),
 };
 
 impl Features {

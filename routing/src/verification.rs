@@ -22,7 +22,7 @@ pub enum VerificationSource {
     Provider,
     /// Verified: the mailbox's mail server reported a DMARC pass, or an aligned DKIM or SPF pass.
     EmailAuthentication,
-    /// Verified: a member of staff. For a conversation attribute, this includes API keys and bots.
+    /// Verified: a member of staff. For a conversation attribute, this includes API keys.
     Staff,
     /// Verified: a request with an API key.
     Api,
@@ -34,6 +34,8 @@ pub enum VerificationSource {
     ReplyTo,
     /// Unverified: the caller ID of a phone call.
     CallerId,
+    /// Unverified: a bot or an LLM, which may repeat what the customer wrote.
+    Automation,
 }
 
 impl VerificationSource {
@@ -41,7 +43,7 @@ impl VerificationSource {
     pub fn is_verified(self) -> bool {
         match self {
             Self::Token | Self::Provider | Self::EmailAuthentication | Self::Staff | Self::Api => true,
-            Self::Customer | Self::FromHeader | Self::ReplyTo | Self::CallerId => false,
+            Self::Customer | Self::FromHeader | Self::ReplyTo | Self::CallerId | Self::Automation => false,
         }
     }
 }

@@ -24,6 +24,9 @@ use tokio::sync::watch;
 use self::accounts::{AccountCommand, Accounts};
 pub use self::sso::SsoConfig;
 
+/// The maximum number of token keys that a tenant can add. Every node holds all keys in memory.
+pub const TOKEN_KEYS_MAX: usize = 32;
+
 /// A tenant's entry in the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantRecord {
@@ -42,9 +45,9 @@ pub struct TenantRecord {
 pub struct ClusterMetadata {
     /// All tenants, by ID.
     pub tenants: BTreeMap<TenantId, TenantRecord>,
-    /// The keys that verify tokens, each with its owning tenant, by key ID (`kid`). HS256 material is sealed, so
-    /// read it through `Unsealer::token_key`.
-    pub keys: BTreeMap<String, (TenantId, TenantKey)>,
+    /// The keys that verify tokens, by tenant and key ID (`kid`). HS256 material is sealed, so read it through
+    /// `Unsealer::token_key`.
+    pub keys: BTreeMap<(TenantId, String), TenantKey>,
     /// The key that seals each tenant's secrets.
     pub data_keys: BTreeMap<TenantId, WrappedKey>,
     /// The quotas that the operator has set for individual tenants.
@@ -105,7 +108,7 @@ pub enum MetadataCommand {
         /// The number of tenant shards. A new tenant is placed on one of `1..=shards`.
         shards: u32,
     },
-    /// Adds or replaces a token key. Rejected if the tenant is unknown or another tenant has a key with this ID.
+    /// Adds or replaces a token key. Rejected if the tenant is unknown or has too many keys.
     /// A key with a reserved ID is never replaced, so the first write wins.
     PutKey {
         /// The tenant that owns the key.
@@ -237,6 +240,18 @@ impl ClusterMetadata {
         self.tenants.get(&tenant).map(|place| ShardId(place.shard))
     }
 
+    /// Returns a tenant's token keys, ordered by ID.
+    pub fn keys_of(&self, tenant: TenantId) -> impl Iterator<Item = &TenantKey> {
+        let from = self.keys.range((tenant, String::new())..);
+        from.take_while(move |((owner, _), _)| *owner == tenant)
+            .map(|(_, key)| key)
+    }
+
+    /// Returns whether a tenant has a token key with the ID `kid`.
+    pub fn has_key(&self, tenant: TenantId, kid: &str) -> bool {
+        self.keys.contains_key(&(tenant, kid.to_owned()))
+    }
+
     /// Returns whether an agent is disabled and must be denied all access.
     pub fn is_disabled(&self, tenant: TenantId, agent: AgentId) -> bool {
         self.staff.get(&(tenant, agent)).is_some_and(|member| member.disabled)
@@ -248,13 +263,12 @@ impl ClusterMetadata {
             MetadataCommand::PutTenant { tenant, name, shards } => self.put_tenant(tenant, name, shards),
             MetadataCommand::PutKey { tenant, key } => self.put_key(tenant, key),
             MetadataCommand::RemoveKey { tenant, kid } => {
-                if self.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
+                if self.keys.remove(&(tenant, kid.clone())).is_none() {
                     return MetadataReply::Refused(Rejection::Invalid {
                         what: "kid".into(),
                         why: format!("signing key `{kid}` was not found"),
                     });
                 }
-                self.keys.remove(&kid);
                 MetadataReply::Done
             }
             MetadataCommand::PutDataKey { tenant, key, replaces } => {
@@ -368,7 +382,7 @@ impl ClusterMetadata {
     fn retain_tenants(&mut self, keep: impl Fn(TenantId) -> bool) {
         self.quotas.retain(|id, _| keep(*id));
         self.tenants.retain(|id, _| keep(*id));
-        self.keys.retain(|_, (owner, _)| keep(*owner));
+        self.keys.retain(|(id, _), _| keep(*id));
         self.data_keys.retain(|id, _| keep(*id));
         self.logins.retain(|id, _| keep(*id));
         self.staff.retain(|(id, _), _| keep(*id));
@@ -412,13 +426,25 @@ impl ClusterMetadata {
         }
         let reserved_for = reserved_key(&key.kid).map(|(_, owner)| owner);
         let is_foreign = reserved_for.is_some_and(|owner| owner.parse::<TenantId>().ok() != Some(tenant));
-        if is_foreign || self.keys.get(&key.kid).is_some_and(|(owner, _)| *owner != tenant) {
+        if is_foreign {
             return MetadataReply::Refused(Rejection::AlreadyExists {
                 what: format!("key `{}`", key.kid),
             });
         }
-        if reserved_for.is_none() || !self.keys.contains_key(&key.kid) {
-            self.keys.insert(key.kid.clone(), (tenant, key));
+        let (is_reserved, is_new) = (reserved_for.is_some(), !self.has_key(tenant, &key.kid));
+        let count = self
+            .keys_of(tenant)
+            .filter(|key| reserved_key(&key.kid).is_none())
+            .count();
+        if is_new && !is_reserved && count >= TOKEN_KEYS_MAX {
+            return MetadataReply::Refused(Rejection::TooLarge {
+                what: "number of token keys".into(),
+                is: count as u64 + 1,
+                max: TOKEN_KEYS_MAX as u64,
+            });
+        }
+        if is_new || !is_reserved {
+            self.keys.insert((tenant, key.kid.clone()), key);
         }
         MetadataReply::Done
     }
@@ -668,7 +694,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_belongs_to_one_tenant() {
+    fn each_tenant_has_its_own_key_ids_and_a_limited_number_of_keys() {
         let mut directory = ClusterMetadata::default();
         for n in [1, 2] {
             directory.apply(MetadataCommand::PutTenant {
@@ -687,10 +713,19 @@ mod tests {
             key: key.clone(),
         };
         assert_eq!(directory.apply(put(1)), MetadataReply::Done);
-        assert!(matches!(
-            directory.apply(put(2)),
-            MetadataReply::Refused(Rejection::AlreadyExists { .. })
-        ));
+        assert_eq!(directory.apply(put(2)), MetadataReply::Done);
+        for number in 1..=TOKEN_KEYS_MAX {
+            let (tenant, kid) = (TenantId(1), number.to_string());
+            let key = TenantKey { kid, ..key.clone() };
+            let reply = directory.apply(MetadataCommand::PutKey { tenant, key });
+            assert_eq!(reply == MetadataReply::Done, number < TOKEN_KEYS_MAX);
+        }
+        assert_eq!(
+            directory.apply(put(1)),
+            MetadataReply::Done,
+            "a key can still be replaced"
+        );
+        assert_eq!(directory.keys_of(TenantId(2)).count(), 1);
         assert!(matches!(
             directory.apply(put(9)),
             MetadataReply::Refused(Rejection::UnknownTenant)

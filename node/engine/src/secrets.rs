@@ -32,18 +32,18 @@ impl Unsealer {
             .data_key(tenant, wrapped.ok_or(EngineError::EncryptionKeyUnavailable)?)
     }
 
-    /// Returns the token key with the ID `kid` in plaintext and the tenant that owns it, or `None` if there is none.
+    /// Returns the tenant's token key with the ID `kid` in plaintext, or `None` if there is none.
     ///
     /// # Errors
     /// Returns an error if the key cannot be decrypted.
-    pub fn token_key(&self, kid: &str) -> Result<Option<(TenantId, TenantKey)>, EngineError> {
-        let Some((tenant, mut key)) = self.metadata.keys.get(kid).cloned() else {
+    pub fn token_key(&self, tenant: TenantId, kid: &str) -> Result<Option<TenantKey>, EngineError> {
+        let Some(mut key) = self.metadata.keys.get(&(tenant, kid.to_owned())).cloned() else {
             return Ok(None);
         };
         if key.algorithm == KeyAlgorithm::Hs256 {
             key.material = self.data_key(tenant)?.unseal(&key.material)?;
         }
-        Ok(Some((tenant, key)))
+        Ok(Some(key))
     }
 
     /// Parses the stored body of a resource and decrypts its write-only fields.

@@ -267,8 +267,7 @@ impl AppState {
     /// # Errors
     /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key.
     pub fn token_key(&self, tenant: TenantId, kid: &str) -> Result<Option<TenantKey>, Problem> {
-        let found = self.backend.unsealer().token_key(kid)?;
-        Ok(found.filter(|(owner, _)| *owner == tenant).map(|(_, key)| key))
+        Ok(self.backend.unsealer().token_key(tenant, kid)?)
     }
 
     /// Converts a conversation to its API representation, with only the fields that the caller may see.
@@ -383,6 +382,16 @@ impl AppState {
         }
         self.change_accounts(by.tenant, AccountCommand::RemoveAccount { agent })
             .await?;
+        // An agent who is added later under the same ID must not bring these keys back.
+        let metadata = self.backend.metadata();
+        let keys = metadata.accounts.api_keys(by.tenant);
+        let created = Vec::from_iter(keys.filter(|key| key.creator() == Some(agent)).cloned());
+        for key in created {
+            self.audit_change(by, "revoke_api_key", format!("{} ({})", key.id, key.name))
+                .await?;
+            self.change_accounts(by.tenant, AccountCommand::RevokeApiKey(key.id))
+                .await?;
+        }
         let member = (by.tenant, agent);
         if self.backend.metadata().staff.contains_key(&member) {
             self.update_member(member, Some(false), Some(None)).await?;

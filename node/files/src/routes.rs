@@ -280,9 +280,11 @@ pub async fn store_attachment(
     let begun = state.submit(identity, RequestKey::own(), command).await;
     // The file's own size was checked above, so these errors mean that the tenant has no room for it.
     let _ = begun.map_err(|problem| match problem.code {
-        "too_large" | "too_many_uploads" | "quota_exceeded" => {
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", problem.detail)
-        }
+        "too_large" | "too_many_uploads" | "quota_exceeded" => Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "file_store_unavailable",
+            problem.detail,
+        ),
         _ => problem,
     })?;
     let sent = match append_body(state, identity, (file, bytes, 0), Body::from(content)).await {
@@ -566,7 +568,7 @@ pub async fn read_content(state: &AppState, tenant: TenantId, file: FileId) -> R
 /// The URL points to the node with the ID `near` if possible, and otherwise to the first node that is not draining.
 /// Returns `None` if the tenant has no signing key yet or no such node has a public address.
 pub fn signed_url((keys, near): (&Unsealer, u64), tenant: TenantId, file: FileId, for_s: u64) -> Option<String> {
-    let (_, key) = keys.token_key(&link_key(tenant)).ok()??;
+    let key = keys.token_key(tenant, &link_key(tenant)).ok()??;
     let directory = &*keys.metadata;
     let staying = |(node, _): &(&u64, &String)| !directory.draining.contains(node);
     let mut staying = directory.nodes.iter().filter(staying);

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use engine::http::api_key::{queues_of_team, scopes_of};
+use engine::http::api_key::{confine_scopes, current_access, queues_of_team, scopes_of};
 use engine::http::caller::{Administrator, bearer};
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::metadata::ClusterMetadata;
@@ -48,11 +48,15 @@ pub struct ApiKeySummary {
     pub last_four: String,
     /// What the key may do.
     pub scopes: Vec<Permission>,
+    /// The scopes that have effect now. They are fewer than `scopes` if the creator has lost permissions, and none if
+    /// the creator is disabled.
+    pub effective_scopes: Vec<Permission>,
     /// The teams to whose queues the key is limited. If empty, teams do not limit it.
     pub teams: Vec<String>,
     /// The queues to which the key is limited because its creator was, or `null` if the creator had no limit.
     pub queues: Option<Vec<QueueId>>,
-    /// The creator: an agent's ID, `api_key:` and the name of an API key, or the name of the operator's key.
+    /// The creator: an agent's ID, `api_key:` and the name of an API key, or the name of the operator's key. A member
+    /// or operator who rotates the key becomes its creator.
     pub created_by: String,
     /// The time of creation, in Unix milliseconds.
     pub created_at_ms: u64,
@@ -72,6 +76,7 @@ impl ApiKeySummary {
             name: key.name.clone(),
             last_four: key.last_four.clone(),
             scopes: scopes_of(key).iter().collect(),
+            effective_scopes: scopes_of(key).iter().collect(),
             teams: key.teams.iter().cloned().collect(),
             queues: key.queues.as_ref().map(|queues| queues.iter().copied().collect()),
             created_by: key.created_by.clone(),
@@ -156,6 +161,14 @@ fn calling_key(metadata: &ClusterMetadata, by: &Identity, headers: &HeaderMap) -
     Ok(Some(Arc::clone(key)))
 }
 
+fn creator_name(by: &Identity) -> Result<String, Problem> {
+    match by.principal() {
+        Principal::Agent(agent) => Ok(agent.to_string()),
+        Principal::Admin(name) => Ok(name),
+        Principal::Customer(_) => Err(Problem::forbidden("customers cannot create API keys")),
+    }
+}
+
 fn last_four(secret: &str) -> String {
     secret[secret.len() - 4..].to_owned()
 }
@@ -186,7 +199,15 @@ pub async fn list_api_keys(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<ApiKeyList> {
     let metadata = current_metadata(&state, tenant).await?;
-    let mut api_keys = Vec::from_iter(metadata.accounts.api_keys(tenant).map(|key| ApiKeySummary::of(key)));
+    let (keys, mut api_keys) = (Vec::from_iter(metadata.accounts.api_keys(tenant)), Vec::new());
+    for key in keys {
+        let access = current_access(&*state.backend, tenant, key).await?;
+        let permissions = access.map_or(Permissions::NONE, |access| access.permissions);
+        api_keys.push(ApiKeySummary {
+            effective_scopes: permissions.iter().collect(),
+            ..ApiKeySummary::of(key)
+        });
+    }
     api_keys.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(Json(ApiKeyList { api_keys }))
 }
@@ -255,11 +276,7 @@ pub async fn create_api_key(
             QueueScope::Only(queues) => Some(BTreeSet::clone(queues)),
         },
         parent: parent.map(|parent| parent.id),
-        created_by: match by.principal() {
-            Principal::Agent(agent) => agent.to_string(),
-            Principal::Admin(name) => name,
-            Principal::Customer(_) => return Err(Problem::forbidden("customers cannot create API keys")),
-        },
+        created_by: creator_name(&by)?,
         created_at_ms: now_ms,
         expires_at_ms,
         last_used_at_ms: None,
@@ -280,7 +297,7 @@ async fn check_teams(state: &AppState, tenant: TenantId, request: &CreateApiKeyR
             return Err(Problem::invalid("invalid", format!("/teams/{index}"), detail));
         }
     }
-    let limitable = QueueScope::Only(Arc::default()).confine(Permissions::ALL);
+    let limitable = confine_scopes(&QueueScope::only([]), Permissions::ALL);
     match request.scopes.iter().find(|scope| !limitable.contains(**scope)) {
         Some(scope) if !request.teams.is_empty() => {
             let detail = format!("`{scope}` reaches all queues, so it cannot be limited to teams");
@@ -292,7 +309,8 @@ async fn check_teams(state: &AppState, tenant: TenantId, request: &CreateApiKeyR
 
 /// Replaces an API key's secret.
 ///
-/// The key keeps its ID, scopes and expiry time. An API key can rotate only itself and the keys that descend from it.
+/// The key keeps its ID, scopes and expiry time. A member who rotates it becomes its creator.
+/// An API key can rotate only itself and the keys that descend from it.
 ///
 /// # Errors
 /// Returns 404 `unknown_api_key` if the key does not exist, 403 `forbidden` if it has more access than the caller, and
@@ -344,6 +362,10 @@ pub async fn rotate_api_key(
         to: TokenHash::of(&secret),
         last_four: last_four(&secret),
         grace_until_ms: (grace_period_s > 0).then(|| now_ms + u64::from(grace_period_s) * 1_000),
+        created_by: match by.who {
+            IdentityKind::ApiKey(_) => key.created_by.clone(),
+            _ => creator_name(&by)?,
+        },
     };
     state.change_accounts(tenant, rotate).await?;
     let metadata = state.backend.metadata();

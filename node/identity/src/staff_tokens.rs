@@ -72,7 +72,8 @@ pub async fn issue(
     let grant = Grant {
         tenant,
         role: token_role(record.permissions),
-        subject: record.settings.name.clone(),
+        // A name could be given to someone with more access later, or spell out their ID.
+        subject: agent.to_string(),
         audience,
         issuer,
         origin: None,

@@ -587,7 +587,7 @@ impl Conversation {
             customer_present: view.customer_present,
             attributes: attributes_out(&view.attributes),
             attribute_verification: match staff {
-                true => verification_of(&view.attributes),
+                true => verification_of(&view.attributes, &view.features.automated_attributes),
                 false => BTreeMap::new(),
             },
             tags: view.features.tags.iter().cloned().collect(),

@@ -71,7 +71,7 @@ pub enum KeyAlgorithm {
 /// A key that verifies a tenant's tokens.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantKey {
-    /// The key ID that tokens carry in their `kid` header. It is unique in the cluster.
+    /// The key ID that tokens carry in their `kid` header. It is unique within the tenant.
     pub kid: String,
     /// The only signature algorithm that is accepted with this key.
     pub algorithm: KeyAlgorithm,

@@ -11,6 +11,7 @@ mod bad_input;
 mod customers;
 mod deleted_queue;
 mod erasure;
+mod escalation;
 mod feature_state;
 mod feed;
 mod lifecycle;

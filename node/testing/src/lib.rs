@@ -157,7 +157,7 @@ pub struct InMemoryBackend {
     directory: Mutex<ClusterMetadata>,
     /// Token signing keys that are hidden to simulate stale cluster metadata. The next metadata refresh makes them
     /// visible again.
-    known_elsewhere: Mutex<BTreeMap<String, (TenantId, TenantKey)>>,
+    known_elsewhere: Mutex<BTreeMap<(TenantId, String), TenantKey>>,
     /// An error to inject. While it is set, commands, queries and metadata refreshes fail with it.
     pub fails_with: Mutex<Option<EngineError>>,
     /// Set this to simulate losing the Raft leader right after the next command. Later requests then fail with
@@ -426,8 +426,8 @@ impl Backend for InMemoryBackend {
         &self.keyring
     }
 
-    async fn remove_key(&self, _: TenantId, kid: String) -> Result<(), EngineError> {
-        self.directory.lock().keys.remove(&kid);
+    async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
+        self.directory.lock().keys.remove(&(tenant, kid));
         Ok(())
     }
 

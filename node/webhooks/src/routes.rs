@@ -331,10 +331,11 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
 )]
 pub async fn deliveries(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     QueryParams(params): QueryParams<DeliveryListParams>,
 ) -> Reply<DeliveryPage> {
+    engine::service::scope::require_all_queues(&admin.within(tenant))?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
     let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);

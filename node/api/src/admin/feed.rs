@@ -39,6 +39,8 @@ const WAIT_MAX_S: u64 = 60;
 /// How long a request may spend skipping events that do not match its type filter. A request that asks to wait longer
 /// can scan until its own deadline.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
+/// The maximum size of a WebSocket message from the client. Such messages are ignored, but must be buffered first.
+const CLIENT_MESSAGE_MAX_BYTES: usize = 4 << 10;
 /// The header that a server-sent events client sends when it reconnects. It contains the ID of the last event that the
 /// client received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -236,6 +238,9 @@ pub async fn feed(
     let mut reader = FeedReader::new(state, access, tenant, &params, after).await?;
     if let Ok(socket) = socket {
         let shutdown = ShutdownSignal::new(shutdown.as_deref());
+        let socket = socket
+            .max_message_size(CLIENT_MESSAGE_MAX_BYTES)
+            .max_frame_size(CLIENT_MESSAGE_MAX_BYTES);
         return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
     }
     if text(header::ACCEPT).is_some_and(|accept| accept.contains("text/event-stream")) {

@@ -6,7 +6,7 @@ use engine::http::caller::{Administrator, token_permissions};
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply};
 use protocol::access::QueueScope;
-use protocol::token::{KeyAlgorithm, KeyError, Role, TenantKey, check_key, reserved_key};
+use protocol::token::{KeyAlgorithm, KeyError, Role, TenantKey, check_key};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub enum SigningAlgorithm {
 /// A token signing key, without its key material.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SigningKeyInfo {
-    /// The key ID, which is unique in the cluster.
+    /// The key ID, which is unique within the tenant.
     pub kid: String,
     /// The key's signature algorithm. Tokens that use this key with any other algorithm are rejected.
     pub algorithm: SigningAlgorithm,
@@ -68,17 +68,13 @@ pub async fn list(
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
-    let keys = directory
-        .keys
-        .values()
-        .filter(|(owner, _)| *owner == tenant)
-        .map(|(_, key)| SigningKeyInfo {
-            kid: key.kid.clone(),
-            algorithm: match key.algorithm {
-                KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,
-                KeyAlgorithm::EdDsa => SigningAlgorithm::EdDsa,
-            },
-        });
+    let keys = directory.keys_of(tenant).map(|key| SigningKeyInfo {
+        kid: key.kid.clone(),
+        algorithm: match key.algorithm {
+            KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,
+            KeyAlgorithm::EdDsa => SigningAlgorithm::EdDsa,
+        },
+    });
     Ok(axum::Json(SigningKeyList { keys: keys.collect() }))
 }
 
@@ -95,7 +91,7 @@ pub struct SigningKeyRequest {
 /// Creates or replaces a token signing key.
 ///
 /// # Errors
-/// Returns `unknown_tenant` if the tenant does not exist. Returns `already_exists` if another tenant uses the key ID,
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `too_large` if it already has 32 keys,
 /// `bad_id` if the key ID is malformed or reserved, and `invalid` if the key material is not valid for the algorithm.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
@@ -122,13 +118,6 @@ pub async fn put(
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
-    }
-    if reserved_key(&kid).is_none() && directory.keys.get(&kid).is_some_and(|(owner, _)| *owner != tenant) {
-        return Err(Problem::new(
-            StatusCode::CONFLICT,
-            "already_exists",
-            "this key ID is already in use; choose a different `kid`",
-        ));
     }
     let algorithm = match algorithm {
         SigningAlgorithm::Hs256 => KeyAlgorithm::Hs256,
@@ -166,7 +155,7 @@ pub async fn remove(
     PathParams((tenant, kid)): PathParams<(TenantId, String)>,
 ) -> Result<StatusCode, Problem> {
     let directory = state.backend.metadata();
-    if directory.keys.get(&kid).is_none_or(|(owner, _)| *owner != tenant) {
+    if !directory.has_key(tenant, &kid) {
         return Err(Problem::not_found(
             "unknown_key",
             format!("signing key `{kid}` was not found"),

@@ -1,5 +1,5 @@
-//! Checks of resource changes that need more than the resource itself: the node's settings, the values of secrets, or
-//! other tenants' resources.
+//! Checks of resource changes that need more than the resource itself: the caller's access, the node's settings, the
+//! values of secrets, or other tenants' resources.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,11 @@ use axum::http::StatusCode;
 use engine::AppState;
 use engine::executor::list_resources;
 use engine::service::reads::load_secrets;
-use policy::resources::{Bot, ChannelAccount, Integration, LlmProvider, Resource, Secret, VoiceLine, Webhook};
-use protocol::access::{Identity, IdentityKind};
+use engine::service::scope::require_all_queues;
+use policy::resources::{
+    Bot, ChannelAccount, Flow, Integration, LlmProvider, Resource, RetentionRule, Secret, VoiceLine, Webhook,
+};
+use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
 use routing::ids::TenantId;
 use routing::resources::ResourceChange;
@@ -30,9 +33,29 @@ const DESTINATIONS: [(&str, &str); 9] = [
 
 /// Checks `changes` before they are proposed, while their secrets are still in plaintext.
 pub(super) async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    check_access(by, changes)?;
     check_destinations(state, changes)?;
     check_inbound_secrets(state, by.tenant, changes).await?;
     check_mailboxes(state, by, changes).await
+}
+
+/// Checks what some kinds require in addition to their write permission.
+fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for change in changes {
+        let kind = change.resource.kind.as_str();
+        if kind == RetentionRule::KIND {
+            require_all_queues(by)?;
+        }
+        // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.
+        let has_destination = kind == Flow::KIND || DESTINATIONS.iter().any(|(other, _)| *other == kind);
+        if has_destination && change.content.is_some() && !by.has(Permission::EventsRead) {
+            return Err(Problem::forbidden(format!(
+                "{} can send conversations to another system, so saving it also requires the `events:read` permission",
+                change.resource
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the resources of type `T` that `changes` save (`Some`) or delete (`None`), by name.

@@ -12,6 +12,7 @@ use engine::AppState;
 use engine::executor::list_resources;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, unknown_tenant};
+use engine::http::stream_access::StreamAccess;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::reads::visible_entries;
 use policy::resources::KINDS;
@@ -60,15 +61,19 @@ pub async fn export(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
+    request_headers: axum::http::HeaderMap,
 ) -> Result<Response, Problem> {
     let metadata = state.backend.metadata();
     let name = metadata.tenants.get(&tenant).ok_or_else(unknown_tenant)?.name.clone();
     let identity = admin.within(tenant);
+    engine::service::scope::require_all_queues(&identity)?;
+    let access = StreamAccess::new(&state, identity.clone(), &request_headers);
     state.audit_change(&identity, "export_tenant", tenant).await?;
     let (lines, mut receiver) = mpsc::channel(BUFFERED_RECORDS);
     let mut exporter = Exporter {
         state,
         identity,
+        access,
         lines,
         counts: BTreeMap::new(),
         hash: Sha256::new(),
@@ -91,6 +96,7 @@ pub async fn export(
 struct Exporter {
     state: AppState,
     identity: Identity,
+    access: StreamAccess,
     lines: mpsc::Sender<io::Result<Bytes>>,
     counts: BTreeMap<&'static str, u64>,
     hash: Sha256,
@@ -98,6 +104,7 @@ struct Exporter {
 
 impl Exporter {
     async fn write(&mut self, kind: &'static str, data: Value) -> Result<(), Problem> {
+        self.access.check().await?;
         let line = format!("{{\"type\":\"{kind}\",\"data\":{data}}}\n");
         self.hash.update(&line);
         *self.counts.entry(kind).or_default() += 1;

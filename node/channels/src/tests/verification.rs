@@ -219,4 +219,26 @@ async fn staff_see_which_attributes_are_verified() {
     assert_eq!(shown["plan"], json!({"verified": false, "source": "customer"}));
     assert_eq!(shown["staff.plan"], json!({"verified": true, "source": "staff"}));
     assert!(rig.get(&path, &hana).await.ok().get("attribute_verification").is_none());
+
+    let gold = routing::command::Value::Text("gold".to_owned());
+    let turn = routing::turn::Turn {
+        conversation: path.rsplit('/').next().unwrap().parse().unwrap(),
+        after: None,
+        attributes: [("staff.plan".to_owned(), Some(gold))].into(),
+        tags: Default::default(),
+        priority: None,
+        owner: None,
+    };
+    rig.run(
+        testing::OWN_TENANT,
+        routing::command::Command::ApplyTurn(Box::new(turn)),
+    );
+    let shown = &rig.get(&path, &supervisor()).await.ok()["attribute_verification"];
+    assert_eq!(shown["staff.plan"], json!({"verified": false, "source": "automation"}));
+    let confirmed = json!({"attributes": {"plan": "gold"}});
+    rig.call("PATCH", &format!("{path}/attributes"), &supervisor(), confirmed)
+        .await
+        .ok();
+    let shown = &rig.get(&path, &supervisor()).await.ok()["attribute_verification"];
+    assert_eq!(shown["staff.plan"]["verified"], true);
 }

@@ -32,12 +32,29 @@ pub fn scopes_of(key: &ApiKey) -> Permissions {
         .collect()
 }
 
-/// Returns the identity of an API key, with its scopes and the current queues of its teams.
+/// Returns the identity of an authenticated API key. See [`current_access`].
 ///
 /// # Errors
-/// Returns an error if the key's teams cannot be read.
+/// Returns `api_key_invalid` (401) if the key's creator is disabled or was removed. Also fails if a query fails.
 pub async fn api_key_identity(backend: &dyn Backend, verified: &VerifiedApiKey) -> Result<Identity, Problem> {
-    let (tenant, key) = (verified.tenant, &verified.key);
+    let identity = current_access(backend, verified.tenant, &verified.key).await?;
+    identity.ok_or_else(|| {
+        runtime::metrics::auth_failure("disabled");
+        let detail = "the member who created this API key no longer has access; another member can rotate the key";
+        Problem::unauthenticated("api_key_invalid", detail)
+    })
+}
+
+/// Returns what a key may do now: its scopes and the queues of its teams, limited to the current access of the members
+/// who created it and its parent keys. Returns `None` if one of them is disabled or was removed.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn current_access(
+    backend: &dyn Backend,
+    tenant: TenantId,
+    key: &ApiKey,
+) -> Result<Option<Identity>, Problem> {
     let mut queues = key.queues.clone();
     if !key.teams.is_empty() {
         let mut listed = BTreeSet::new();
@@ -48,12 +65,39 @@ pub async fn api_key_identity(backend: &dyn Backend, verified: &VerifiedApiKey) 
         listed.retain(|queue| key.queues.as_ref().is_none_or(|inherited| inherited.contains(queue)));
         queues = Some(listed);
     }
+    let metadata = backend.metadata();
+    let (mut permissions, mut next) = (scopes_of(key), Some(key));
+    while let Some(current) = next {
+        next = current
+            .parent
+            .and_then(|id| metadata.accounts.api_key(tenant, id))
+            .map(Arc::as_ref);
+        let Some(agent) = current.creator() else { continue };
+        let creator = backend.query(tenant, query::Access::ById(agent)).await?;
+        let Some(creator) = creator.filter(|_| !metadata.is_disabled(tenant, agent)) else {
+            return Ok(None);
+        };
+        permissions = permissions.intersection(creator.permissions);
+        if let Some(mut limit) = creator.queues {
+            limit.retain(|queue| queues.as_ref().is_none_or(|own| own.contains(queue)));
+            queues = Some(limit);
+        }
+    }
     let queues = queues.map_or(QueueScope::All, |queues| QueueScope::Only(Arc::new(queues)));
-    let permissions = queues.confine(scopes_of(key));
-    Ok(Identity {
+    let permissions = confine_scopes(&queues, permissions);
+    Ok(Some(Identity {
         queues,
         ..Identity::new(tenant, IdentityKind::ApiKey(key.name.clone()), permissions)
-    })
+    }))
+}
+
+/// Returns the scopes that have effect for a key that is limited to `queues`. An owner keeps `workspace:own` in order to
+/// lift their own limit, but a key does not.
+pub fn confine_scopes(queues: &QueueScope, scopes: Permissions) -> Permissions {
+    match queues.is_all() {
+        true => scopes,
+        false => queues.confine(scopes).without(Permission::WorkspaceOwn),
+    }
 }
 
 /// Returns the queues that a team lists, or `None` if it does not exist or sets no limit.

@@ -72,6 +72,8 @@ pub enum AccountCommand {
         last_four: String,
         /// The time until which the replaced secret stays valid, or `None` to invalidate it at once.
         grace_until_ms: Option<Millis>,
+        /// The key's creator from now on.
+        created_by: String,
     },
     /// Deletes an API key, if it exists, and all keys that descend from it.
     RevokeApiKey(ApiKeyId),
@@ -226,6 +228,7 @@ impl TenantAccounts {
                 to,
                 last_four,
                 grace_until_ms,
+                created_by,
             } => {
                 let key = Arc::make_mut(self.api_keys.get_mut(&id).ok_or_else(|| unknown_api_key(id))?);
                 if key.hash == to {
@@ -240,6 +243,7 @@ impl TenantAccounts {
                 key.previous = grace_until_ms.map(|until_ms| (from, until_ms));
                 key.hash = to;
                 key.last_four = last_four;
+                key.created_by = created_by;
                 Ok(true)
             }
             AccountCommand::RevokeApiKey(id) => Ok(self.revoke_api_key(id)),

@@ -1,7 +1,7 @@
 //! Authentication of customers, agents and supervisors by token, and of administrators by API key.
 //!
-//! A token is a JWT whose header names a key (`kid`). Each key belongs to one tenant, has exactly one algorithm (HS256
-//! or EdDSA) and verifies only that tenant's tokens. The header's `alg` is not trusted and must match the key's
+//! A token is a JWT whose header names a key (`kid`) of the tenant in its `tenant` claim. Each key has exactly one
+//! algorithm (HS256 or EdDSA). The header's `alg` is not trusted and must match the key's
 //! algorithm.
 //!
 //! The required claims are `sub`, `tenant` (`ten_…`), `role` (`customer`, `agent` or `supervisor`), `aud` and `exp`.
@@ -106,7 +106,7 @@ pub enum AuthError {
     /// The token's header has no valid key ID (`kid`).
     #[error("the token's header has no key ID (`kid`)")]
     KeyIdMissing,
-    /// No tenant has a key with the token's `kid`.
+    /// The token's tenant has no key with its `kid`.
     #[error("the token's signing key (`kid`) was not found")]
     UnknownKey,
     /// The stored key's material is not valid for its algorithm.
@@ -118,9 +118,6 @@ pub enum AuthError {
     /// The token's signature does not match its content and key.
     #[error("the token's signature is invalid")]
     BadSignature,
-    /// The signing key does not belong to the tenant in the `tenant` claim.
-    #[error("the token was signed with another tenant's key")]
-    OtherTenant,
     /// The time in the token's `exp` claim has passed.
     #[error("the token has expired")]
     Expired,
@@ -168,7 +165,6 @@ impl AuthError {
             Self::UnusableKey => "unusable_key",
             Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
             Self::BadSignature => "bad_signature",
-            Self::OtherTenant => "other_tenant",
             Self::Expired => "expired",
             Self::NotYetValid => "not_yet_valid",
             Self::WrongAudience => "wrong_audience",
@@ -210,7 +206,7 @@ impl Verifier {
         }
     }
 
-    /// Verifies a token and returns its claims. `lookup` returns the key for a `kid` and the tenant that owns it, like
+    /// Verifies a token and returns its claims. `lookup` returns a tenant's key for a `kid`, like
     /// [`crate::secrets::Unsealer::token_key`].
     ///
     /// # Errors
@@ -219,7 +215,7 @@ impl Verifier {
     pub fn verify(
         &self,
         token: &str,
-        lookup: impl Fn(&str) -> Option<(TenantId, TenantKey)>,
+        lookup: impl Fn(TenantId, &str) -> Option<TenantKey>,
     ) -> Result<VerifiedToken, AuthError> {
         if token.is_empty() {
             return Err(AuthError::Missing);
@@ -237,14 +233,20 @@ impl Verifier {
             return Err(AuthError::CriticalHeader);
         }
         let kid = header.kid.filter(|kid| !kid.is_empty() && kid.len() <= KID_MAX_BYTES);
-        let (owner, key) = lookup(&kid.ok_or(AuthError::KeyIdMissing)?).ok_or(AuthError::UnknownKey)?;
+        let kid = kid.ok_or(AuthError::KeyIdMissing)?;
+        // The claim selects the key, and is trusted only after that key has verified it.
+        let unverified = unverified_claims(token).ok_or(AuthError::Malformed("its claims are not a JSON object"))?;
+        let tenant: TenantId = text(&unverified, "tenant")?
+            .parse()
+            .map_err(|_| AuthError::ClaimInvalid("tenant"))?;
+        let key = lookup(tenant, &kid).ok_or(AuthError::UnknownKey)?;
         if key.algorithm != algorithm {
             return Err(AuthError::AlgorithmMismatch);
         }
         let verifying = verifying_key(&key).map_err(|_| AuthError::UnusableKey)?;
         let decoded = jsonwebtoken::decode::<Claims>(token, &verifying, &self.validation(key.algorithm));
         let claims = decoded.map_err(|error| refusal(error.kind()))?.claims;
-        self.verified(owner, SignedBy::key(&key), &claims)
+        self.verified(tenant, SignedBy::key(&key), &claims)
     }
 
     /// Verifies a token against the keys in the cluster metadata.
@@ -253,8 +255,8 @@ impl Verifier {
     /// Fails like [`Self::verify`], or with [`AuthError::EncryptionKeyUnavailable`] if the key cannot be decrypted.
     pub fn verify_stored(&self, token: &str, keys: &Unsealer) -> Result<VerifiedToken, AuthError> {
         let unavailable = Cell::new(false);
-        let lookup = |kid: &str| {
-            keys.token_key(kid)
+        let lookup = |tenant: TenantId, kid: &str| {
+            keys.token_key(tenant, kid)
                 .inspect_err(|_| unavailable.set(true))
                 .ok()
                 .flatten()
@@ -280,13 +282,7 @@ impl Verifier {
         validation
     }
 
-    fn verified(&self, owner: TenantId, signed_by: SignedBy, claims: &Claims) -> Result<VerifiedToken, AuthError> {
-        let tenant: TenantId = text(claims, "tenant")?
-            .parse()
-            .map_err(|_| AuthError::ClaimInvalid("tenant"))?;
-        if tenant != owner {
-            return Err(AuthError::OtherTenant);
-        }
+    fn verified(&self, tenant: TenantId, signed_by: SignedBy, claims: &Claims) -> Result<VerifiedToken, AuthError> {
         let role: Role = text(claims, "role")?
             .parse()
             .map_err(|_| AuthError::ClaimInvalid("role"))?;
@@ -334,9 +330,11 @@ impl Verifier {
 
 /// Returns a token's `origin` claim without verifying the token. The request's handler must still authenticate it.
 pub fn unverified_origin(token: &str) -> Option<String> {
-    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    let claims: Claims = serde_json::from_slice(&claims).ok()?;
-    claims.get("origin")?.as_str().map(str::to_owned)
+    unverified_claims(token)?.get("origin")?.as_str().map(str::to_owned)
+}
+
+fn unverified_claims(token: &str) -> Option<Claims> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }
 
 fn header_of(token: &str) -> Result<HeaderClaims, AuthError> {

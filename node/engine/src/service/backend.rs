@@ -58,8 +58,7 @@ pub trait Backend: CommandExecutor {
     /// Adds or replaces a key that verifies the tenant's tokens.
     ///
     /// # Errors
-    /// Returns an error if the tenant is unknown, another tenant has a key with the same ID, or the cluster is
-    /// unavailable.
+    /// Returns an error if the tenant is unknown or has too many keys, or if the cluster is unavailable.
     async fn put_key(&self, tenant: TenantId, mut key: TenantKey) -> Result<(), EngineError> {
         if key.algorithm == KeyAlgorithm::Hs256 {
             key.material = self.ensure_data_key(tenant).await?.seal(&key.material);

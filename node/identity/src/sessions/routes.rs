@@ -44,6 +44,15 @@ fn people_only() -> Problem {
     Problem::forbidden("only people have sessions")
 }
 
+/// Returns the person who is signed in. A token that someone else can issue for them does not count.
+fn signed_in_person(identity: &Identity) -> Result<AgentId, Problem> {
+    let agent = identity.agent().ok_or_else(people_only)?;
+    match identity.session {
+        Some(_) => Ok(agent),
+        None => Err(session_required("sign in to manage your sessions")),
+    }
+}
+
 fn session_required(detail: &str) -> Problem {
     Problem::bad_request("session_required", detail)
 }
@@ -216,7 +225,7 @@ pub struct SessionList {
     responses((status = 200, body = SessionList))
 )]
 pub async fn list_sessions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<SessionList> {
-    let agent = identity.agent().ok_or_else(people_only)?;
+    let agent = signed_in_person(&identity)?;
     state.backend.refresh_metadata().await?;
     let metadata = state.backend.metadata();
     let own = metadata.accounts.sessions(identity.tenant, agent, clock::now_ms());
@@ -248,10 +257,11 @@ pub async fn revoke_session(
     Caller(identity): Caller,
     PathParams(id): PathParams<SessionId>,
 ) -> Result<StatusCode, Problem> {
+    let agent = signed_in_person(&identity)?;
     state.backend.refresh_metadata().await?;
     let metadata = state.backend.metadata();
     let session = metadata.accounts.session(identity.tenant, id);
-    if session.is_none_or(|session| identity.agent() != Some(session.agent)) {
+    if session.is_none_or(|session| session.agent != agent) {
         return Err(Problem::not_found("unknown_session", "the session was not found"));
     }
     end(&state, &identity, id, "revoke_session").await?;

@@ -9,10 +9,11 @@
 //! Routing rules see all attributes, without prefixes, in the variable `attributes`. Staff values take precedence over
 //! token values, and token values over customer values. The variable `trusted` contains only staff and token values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use routing::channels::TELEPHONE_LINE;
 use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
+use routing::turn::LABELS;
 use routing::verification::VerificationSource;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -42,11 +43,13 @@ impl From<VerificationSource> for Verification {
 }
 
 /// Returns the verification of each of a conversation's attributes, which follows from the prefix of its name.
-pub fn verification_of(all: &BTreeMap<String, Value>) -> BTreeMap<String, Verification> {
+/// `automated` has the names of those that a bot or an LLM set.
+pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<String>) -> BTreeMap<String, Verification> {
     let source = |name: &str| match name {
         TELEPHONE_LINE => VerificationSource::Provider,
         "phone" if all.contains_key(TELEPHONE_LINE) => VerificationSource::CallerId,
         _ if name.starts_with(TOKEN) => VerificationSource::Token,
+        _ if automated.contains(name) || LABELS.contains(&name) => VerificationSource::Automation,
         _ if name.starts_with(STAFF) => VerificationSource::Staff,
         _ => VerificationSource::Customer,
     };

@@ -226,10 +226,10 @@ async fn tenant_keys_are_validated_listed_and_deleted() {
         "the response contains the key material"
     );
     assert_eq!(listed.ok()["keys"], json!([{"kid": "k", "algorithm": "HS256"}]));
-    assert_eq!(
-        rig.admin("PUT", &put("key-1"), Some(key)).await.problem(),
-        (409, "already_exists")
-    );
+    // Another tenant's key with the same ID is neither revealed nor affected.
+    assert_eq!(rig.admin("PUT", &put("key-1"), Some(key)).await.status, 204);
+    assert_eq!(rig.admin("DELETE", &put("key-1"), None).await.status, 204);
+    rig.get("/v1/me", &testing::customer("ann")).await.ok();
     for (body, code) in [
         (json!({"algorithm": "HS256", "material": "short"}), "invalid"),
         (json!({"algorithm": "EdDSA", "material": "not a PEM"}), "invalid"),

@@ -130,3 +130,34 @@ async fn revoking_a_key_ends_its_event_stream() {
     let ended = tokio::time::timeout(Duration::from_secs(10), rest).await;
     assert!(ended.is_ok(), "the stream is still open");
 }
+
+#[tokio::test]
+async fn a_key_follows_the_access_of_its_creator() {
+    let rig = rig().await;
+    let creator = rig.session_with_role("administrator").await;
+    let member = format!("/v1/admin/tenants/{OWN_TENANT}/agents/{}", creator.agent);
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let body = |name: &str| json!({"name": name, "scopes": ["security:write", "audit:read"]});
+    let key = rig.post(&keys(), &creator.bearer, body("a")).await.ok();
+    let child = rig.post(&keys(), secret(&key), body("b")).await.ok();
+    let inherited = rig.post(&keys(), &creator.bearer, body("c")).await.ok();
+    assert_eq!(rig.get(&audit, secret(&child)).await.status, 200);
+
+    let demoted = json!({"name": "former", "role": "agent"});
+    rig.admin("PUT", &member, Some(demoted)).await.ok();
+    for key in [&key, &child] {
+        assert_eq!(rig.get(&audit, secret(key)).await.status, 403);
+    }
+    let listed = rig.admin("GET", &keys(), None).await.ok();
+    assert_eq!(listed["api_keys"][0]["effective_scopes"], json!([]));
+    let disabled = json!({"disabled": true});
+    rig.admin("PUT", &format!("{member}/access"), Some(disabled)).await.ok();
+    assert_eq!(rig.get(&audit, secret(&key)).await.problem(), INVALID);
+
+    let successor = rig.session_with_role("administrator").await;
+    let rotate = format!("{}/rotate", path(&inherited));
+    let inherited = rig.post(&rotate, &successor.bearer, json!({})).await.ok();
+    rig.admin("DELETE", &member, None).await.ok();
+    let listed = rig.get(&keys(), secret(&inherited)).await.ok();
+    assert_eq!(listed["api_keys"].as_array().unwrap().len(), 1);
+}

@@ -19,14 +19,22 @@ async fn start(rig: &TestNode) -> (String, u64) {
     let text = format!("my code is {MARKER}, thanks");
     let request = json!({ "channel": "web_chat", "attributes": { "topic": text } });
     let started = rig.post("/v1/conversations", &customer("ann"), request).await.ok();
-    let path = format!("/v1/conversations/{}", started["receipt"]["conversation"].as_str().unwrap());
+    let path = format!(
+        "/v1/conversations/{}",
+        started["receipt"]["conversation"].as_str().unwrap()
+    );
     let message = json!({ "body": { "text": text } });
-    let posted = rig.post(&format!("{path}/messages"), &customer("ann"), message).await.ok();
+    let posted = rig
+        .post(&format!("{path}/messages"), &customer("ann"), message)
+        .await
+        .ok();
     (path, posted["seq"].as_u64().unwrap())
 }
 
 async fn close(rig: &TestNode, path: &str) {
-    rig.post(&format!("{path}/close"), &customer("ann"), json!({})).await.ok();
+    rig.post(&format!("{path}/close"), &customer("ann"), json!({}))
+        .await
+        .ok();
 }
 
 /// Advances the clock by a year, and archives the closed conversation.
@@ -45,7 +53,9 @@ async fn upload(rig: &TestNode, path: &str) -> String {
 }
 
 async fn tenant_text(rig: &TestNode, what: &str) -> String {
-    let got = rig.admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/{what}"), None).await;
+    let got = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/{what}"), None)
+        .await;
     assert_eq!(got.status, 200, "{got:?}");
     got.text
 }
@@ -53,7 +63,11 @@ async fn tenant_text(rig: &TestNode, what: &str) -> String {
 /// Returns everything that the API shows of a conversation, and all entries that the remaining keys can decrypt.
 async fn everything(rig: &TestNode, path: &str) -> String {
     let mut all = tenant_text(rig, "feed").await + &tenant_text(rig, "audit").await;
-    for path in [&format!("{path}/export")[..], "/v1/search?text=zebra", "/v1/contacts/ann/export"] {
+    for path in [
+        &format!("{path}/export")[..],
+        "/v1/search?text=zebra",
+        "/v1/contacts/ann/export",
+    ] {
         all += &rig.get(path, &supervisor()).await.text;
     }
     let decryptor = Decryptor::new(rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().clone());
@@ -66,7 +80,8 @@ async fn everything(rig: &TestNode, path: &str) -> String {
 }
 
 async fn redact(rig: &TestNode, path: &str, seq: u64, request: Value) -> testing::TestResponse {
-    rig.post(&format!("{path}/entries/{seq}/redact"), &supervisor(), request).await
+    rig.post(&format!("{path}/entries/{seq}/redact"), &supervisor(), request)
+        .await
 }
 
 #[tokio::test]
@@ -81,15 +96,28 @@ async fn redaction_removes_the_text_from_open_and_archived_conversations() {
         assert!(everything(&rig, &path).await.contains(MARKER));
         let absent = redact(&rig, &path, seq, json!({ "substrings": ["absent"] })).await;
         assert_eq!(absent.problem(), (422, "invalid_value"));
-        assert_eq!(redact(&rig, &path, 99, json!({})).await.problem(), (404, "unknown_entry"));
+        assert_eq!(
+            redact(&rig, &path, 99, json!({})).await.problem(),
+            (404, "unknown_entry")
+        );
 
         redact(&rig, &path, seq, json!({ "substrings": [MARKER] })).await.ok();
         let all = everything(&rig, &path).await;
-        assert!(!all.contains(MARKER) && all.contains("my code is [redacted], thanks"), "{all}");
-        assert!(all.contains("conversation.redacted") && all.contains(r#""action":"redact""#), "{all}");
+        assert!(
+            !all.contains(MARKER) && all.contains("my code is [redacted], thanks"),
+            "{all}"
+        );
+        assert!(
+            all.contains("conversation.redacted") && all.contains(r#""action":"redact""#),
+            "{all}"
+        );
         let seen = rig.get(&format!("{path}/entries"), &customer("ann")).await.ok();
         let notice = &seen["entries"].as_array().unwrap().last().unwrap()["content"];
-        assert_eq!(notice["kind"] == "redacted" && notice["of"] == seq, !is_archived, "{seen}");
+        assert_eq!(
+            notice["kind"] == "redacted" && notice["of"] == seq,
+            !is_archived,
+            "{seen}"
+        );
 
         redact(&rig, &path, seq, json!({})).await.ok();
         let all = everything(&rig, &path).await;
@@ -108,7 +136,10 @@ async fn redacting_a_file_deletes_it_and_is_audited() {
     redact(&rig, &path, seq, json!({})).await.ok();
     assert_eq!(rig.get(&file, &supervisor()).await.problem(), (404, "unknown_file"));
     let all = everything(&rig, &path).await;
-    assert!(!all.contains(MARKER) && all.contains(r#""action":"delete_file""#), "{all}");
+    assert!(
+        !all.contains(MARKER) && all.contains(r#""action":"delete_file""#),
+        "{all}"
+    );
 }
 
 #[tokio::test]
@@ -120,7 +151,9 @@ async fn a_legal_hold_prevents_erasure_redaction_and_file_deletion() {
         close(&rig, &path).await;
         let hold = format!("{}/hold", if is_on_contact { "/v1/contacts/ann" } else { &path });
         let delete = async |path: &str| rig.call("DELETE", path, &supervisor(), json!(null)).await;
-        rig.call("PUT", &hold, &supervisor(), json!({ "reason": "case 7" })).await.ok();
+        rig.call("PUT", &hold, &supervisor(), json!({ "reason": "case 7" }))
+            .await
+            .ok();
         let holds = rig.get("/v1/holds", &supervisor()).await.ok();
         assert_eq!(holds["holds"][0]["reason"], "case 7");
         for path in [&path[..], &file[..], "/v1/contacts/ann"] {
@@ -132,7 +165,10 @@ async fn a_legal_hold_prevents_erasure_redaction_and_file_deletion() {
         assert_eq!(delete(&hold).await.status, 404);
         delete("/v1/contacts/ann").await.ok();
         let audit = tenant_text(&rig, "audit").await;
-        assert!(audit.contains("place_hold") && audit.contains("release_hold"), "{audit}");
+        assert!(
+            audit.contains("place_hold") && audit.contains("release_hold"),
+            "{audit}"
+        );
         assert!(!audit.contains(r#""ann""#) && !audit.contains("case 7"), "{audit}");
     }
 }
@@ -149,7 +185,9 @@ async fn retention_spares_past_and_future_conversations_of_a_held_contact() {
     rig.node.began_ms.store(now_ms(), Ordering::Relaxed);
     let hold = "/v1/contacts/ann/hold";
     let past = archived().await;
-    rig.call("PUT", hold, &supervisor(), json!({ "reason": "case 7" })).await.ok();
+    rig.call("PUT", hold, &supervisor(), json!({ "reason": "case 7" }))
+        .await
+        .ok();
     let future = archived().await;
     let statuses_after_purge = async || {
         let (rule, before_ms) = (RuleNumber::default(), now_ms() + 86_400_000);
@@ -180,14 +218,19 @@ async fn a_contact_is_exported_with_transcripts_and_files() {
 async fn an_emailed_transcript_is_audited_and_follows_redaction_and_erasure() {
     let rig = crate::tests::rig().await;
     let email = json!({ "address": "help@shop.example", "smtp": "smtp://mail.example.org:25" });
-    rig.resource("channel", "mail", json!({ "channel": "email", "email": email })).await.ok();
+    rig.resource("channel", "mail", json!({ "channel": "email", "email": email }))
+        .await
+        .ok();
     let (path, seq) = start(&rig).await;
     close(&rig, &path).await;
     let to = json!({ "address": "outside@example.net" });
     let sent = rig.post(&format!("{path}/transcript"), &supervisor(), to).await.ok();
     let copy = format!("/v1/conversations/{}/entries", sent["conversation"].as_str().unwrap());
     let audit = tenant_text(&rig, "audit").await;
-    assert!(audit.contains("email_transcript") && !audit.contains("outside@"), "{audit}");
+    assert!(
+        audit.contains("email_transcript") && !audit.contains("outside@"),
+        "{audit}"
+    );
     assert!(rig.get(&copy, &supervisor()).await.text.contains(MARKER));
 
     redact(&rig, &path, seq, json!({ "substrings": [MARKER] })).await.ok();

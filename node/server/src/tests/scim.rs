@@ -17,7 +17,8 @@ async fn set_up() -> TestNode {
 }
 
 async fn scim(rig: &TestNode, method: &str, path: &str, body: Value) -> TestResponse {
-    rig.call(method, &format!("/scim/v2/{OWN_TENANT}/{path}"), TOKEN, body).await
+    rig.call(method, &format!("/scim/v2/{OWN_TENANT}/{path}"), TOKEN, body)
+        .await
 }
 
 async fn read(rig: &TestNode, path: &str) -> Value {
@@ -36,9 +37,14 @@ fn members(group: &Value) -> Value {
 #[tokio::test]
 async fn user_names_ignore_case_and_the_email_goes_to_the_account() {
     let rig = set_up().await;
-    assert_eq!(scim(&rig, "POST", "Users", json!({"userName": "AIKO"})).await.status, 409);
+    assert_eq!(
+        scim(&rig, "POST", "Users", json!({"userName": "AIKO"})).await.status,
+        409
+    );
     let emails = json!([{"value": "home@example.org"}, {"value": "ann@example.org", "primary": true}]);
-    let user = scim(&rig, "POST", "Users", json!({"userName": "Ann", "emails": emails})).await.ok();
+    let user = scim(&rig, "POST", "Users", json!({"userName": "Ann", "emails": emails}))
+        .await
+        .ok();
     let found = read(&rig, "Users?filter=userName%20eq%20%22aNN%22").await;
     assert_eq!(found["Resources"], json!([user]));
     let metadata = rig.state.backend.metadata();
@@ -55,16 +61,38 @@ async fn groups_follow_the_patches_of_okta_and_entra_id() {
     assert_eq!(scim(&rig, "POST", "Groups", body).await.status, 409);
     let path = format!("Groups/{}", group["id"].as_str().unwrap());
     for (operation, expected) in [
-        (json!({"op": "Add", "path": "members", "value": [{"value": BERT}]}), json!([AIKO, BERT])),
-        (json!({"op": "Remove", "path": "members", "value": [{"value": AIKO}]}), json!([BERT])),
-        (json!({"op": "remove", "path": format!("members[value eq \"{BERT}\"]")}), json!([])),
-        (json!({"op": "replace", "path": "members", "value": [{"value": AIKO}]}), json!([AIKO])),
+        (
+            json!({"op": "Add", "path": "members", "value": [{"value": BERT}]}),
+            json!([AIKO, BERT]),
+        ),
+        (
+            json!({"op": "Remove", "path": "members", "value": [{"value": AIKO}]}),
+            json!([BERT]),
+        ),
+        (
+            json!({"op": "remove", "path": format!("members[value eq \"{BERT}\"]")}),
+            json!([]),
+        ),
+        (
+            json!({"op": "replace", "path": "members", "value": [{"value": AIKO}]}),
+            json!([AIKO]),
+        ),
     ] {
         assert_eq!(members(&patch(&rig, &path, operation).await.ok()), expected);
     }
-    assert_eq!(read(&rig, &format!("Users/{AIKO}")).await["groups"][0]["value"], group["id"]);
-    let found = read(&rig, "Groups?excludedAttributes=members&filter=displayName%20eq%20%22billing%20eu%22").await;
-    assert_eq!((&found["totalResults"], &found["Resources"][0]["members"]), (&json!(1), &Value::Null));
+    assert_eq!(
+        read(&rig, &format!("Users/{AIKO}")).await["groups"][0]["value"],
+        group["id"]
+    );
+    let found = read(
+        &rig,
+        "Groups?excludedAttributes=members&filter=displayName%20eq%20%22billing%20eu%22",
+    )
+    .await;
+    assert_eq!(
+        (&found["totalResults"], &found["Resources"][0]["members"]),
+        (&json!(1), &Value::Null)
+    );
 
     assert_eq!(scim(&rig, "DELETE", &path, json!({})).await.status, 204);
     assert_eq!(read(&rig, &format!("Users/{AIKO}")).await["groups"], Value::Null);
@@ -76,7 +104,9 @@ async fn a_renamed_group_keeps_its_id_and_queues() {
     rig.resource("team", "billing", json!({"queues": [QUEUE]})).await.ok();
     let id = read(&rig, "Groups").await["Resources"][0]["id"].clone();
     let rename = json!({"op": "replace", "value": {"id": id, "displayName": "Finance"}});
-    let renamed = patch(&rig, &format!("Groups/{}", id.as_str().unwrap()), rename).await.ok();
+    let renamed = patch(&rig, &format!("Groups/{}", id.as_str().unwrap()), rename)
+        .await
+        .ok();
     assert_eq!((&renamed["id"], &renamed["displayName"]), (&id, &json!("Finance")));
     let team = rig.state.resource::<Team>(OWN_TENANT, "billing").await.unwrap();
     assert_eq!(team.unwrap().queues, Some(vec![QUEUE]));
@@ -86,7 +116,10 @@ async fn a_renamed_group_keeps_its_id_and_queues() {
 async fn owners_cannot_be_changed() {
     let rig = set_up().await;
     // A second owner shows that the refusals do not depend on being the last one.
-    let (owner, _) = (rig.session_with_role("owner").await, rig.session_with_role("owner").await);
+    let (owner, _) = (
+        rig.session_with_role("owner").await,
+        rig.session_with_role("owner").await,
+    );
     let path = format!("Users/{}", owner.agent);
     let before = read(&rig, &path).await;
     for change in [
@@ -94,7 +127,12 @@ async fn owners_cannot_be_changed() {
         json!({"userName": "other"}),
         json!({"emails": [{"value": "other@example.org"}]}),
     ] {
-        assert_eq!(patch(&rig, &path, json!({"op": "replace", "value": change})).await.status, 403);
+        assert_eq!(
+            patch(&rig, &path, json!({"op": "replace", "value": change}))
+                .await
+                .status,
+            403
+        );
     }
     assert_eq!(scim(&rig, "DELETE", &path, json!({})).await.status, 403);
     let group = json!({"displayName": "All", "members": [{"value": owner.agent}, {"value": AIKO}]});

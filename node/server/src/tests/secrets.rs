@@ -67,13 +67,7 @@ async fn secrets_are_neither_stored_nor_returned_in_plaintext() {
 
     let (mut stored, rows) = node.node.save_state();
     stored.extend(rows.values().flat_map(|row| row.to_vec()));
-    stored.extend(
-        node.node
-            .metadata()
-            .keys
-            .values()
-            .flat_map(|(_, key)| key.material.bytes()),
-    );
+    stored.extend(node.node.metadata().keys.values().flat_map(|key| key.material.bytes()));
     let mut texts = vec![String::from_utf8_lossy(&stored).into_owned()];
     assert!(texts[0].contains(runtime::encryption::SEALED_PREFIX));
     for rest in [

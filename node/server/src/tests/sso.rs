@@ -84,7 +84,11 @@ async fn login_checks_the_id_token() {
         (json!({"alg": "HS256"}), "sso_invalid_token"),
         (json!({"email_verified": false}), "sso_email_unverified"),
     ] {
-        assert_eq!(refusal(&rig, &provider, &merged(verified("aiko"), &wrong)).await, code, "{wrong}");
+        assert_eq!(
+            refusal(&rig, &provider, &merged(verified("aiko"), &wrong)).await,
+            code,
+            "{wrong}"
+        );
     }
     let unsigned = merged(verified("aiko"), &json!({"alg": "none"}));
     assert!(sign_in(&rig, &provider, &unsigned).await.is_err());
@@ -93,10 +97,15 @@ async fn login_checks_the_id_token() {
 #[tokio::test]
 async fn login_needs_a_confirmed_address() {
     let (rig, provider) = set_up(&json!({})).await;
-    assert_eq!(refusal(&rig, &provider, &json!({"email": "aiko"})).await, "sso_email_unverified");
+    assert_eq!(
+        refusal(&rig, &provider, &json!({"email": "aiko"})).await,
+        "sso_email_unverified"
+    );
     let foreign = json!({"user_info": merged(verified("aiko"), &json!({"sub": "second"}))});
     assert_eq!(refusal(&rig, &provider, &foreign).await, "sso_provider_error");
-    let cookie = sign_in(&rig, &provider, &json!({"user_info": verified("AIKO")})).await.unwrap();
+    let cookie = sign_in(&rig, &provider, &json!({"user_info": verified("AIKO")}))
+        .await
+        .unwrap();
     assert_eq!(session(&rig, &cookie).await.unwrap()["agent"], json!(AIKO));
 }
 
@@ -120,10 +129,15 @@ async fn an_external_id_can_replace_a_missing_verification() {
     let (rig, provider) = set_up(&json!({"external_id_claim": "oid"})).await;
     let claims = json!({"email": "aiko", "oid": "7"});
     assert_eq!(refusal(&rig, &provider, &claims).await, "sso_email_unverified");
-    let provisioned = rig.state.update_member((OWN_TENANT, AIKO), None, Some(Some("7".to_owned())));
+    let provisioned = rig
+        .state
+        .update_member((OWN_TENANT, AIKO), None, Some(Some("7".to_owned())));
     provisioned.await.unwrap();
     for wrong in [json!({"oid": "8"}), json!({"email_verified": false})] {
-        assert_eq!(refusal(&rig, &provider, &merged(claims.clone(), &wrong)).await, "sso_email_unverified");
+        assert_eq!(
+            refusal(&rig, &provider, &merged(claims.clone(), &wrong)).await,
+            "sso_email_unverified"
+        );
     }
     sign_in(&rig, &provider, &claims).await.unwrap();
 }
@@ -155,7 +169,10 @@ async fn owners_and_accounts_with_a_password_are_linked_only_from_their_own_sess
     let unlink = path(&format!("/agents/{}/sso", owner.agent));
     assert_eq!(rig.with_cookie(&admin, "DELETE", &unlink, None).await.status, 403);
     let settings = Some(own.settings(&json!({"required": true})));
-    assert_eq!(rig.with_cookie(&admin, "PUT", &path("/login"), settings).await.status, 204);
+    assert_eq!(
+        rig.with_cookie(&admin, "PUT", &path("/login"), settings).await.status,
+        204
+    );
     assert_eq!(refusal(&rig, &own, &claims).await, "sso_already_linked");
 }
 
@@ -179,7 +196,14 @@ async fn required_single_sign_on_exempts_owners() {
     let owner = rig.session_with_role("owner").await.agent;
     let (parts, _) = TestNode::request("POST", "/", None, None).into_parts();
     for (agent, code) in [(AIKO, Some("sso_required")), (owner, None)] {
-        let started = sessions::start(&rig.state, OWN_TENANT, agent, SignInMethod::Password, DEFAULT_LIFETIME, &parts);
+        let started = sessions::start(
+            &rig.state,
+            OWN_TENANT,
+            agent,
+            SignInMethod::Password,
+            DEFAULT_LIFETIME,
+            &parts,
+        );
         assert_eq!(started.await.err().map(|problem| problem.code), code);
     }
     sign_in(&rig, &provider, &verified("aiko")).await.unwrap();
@@ -201,7 +225,13 @@ async fn a_sign_in_returns_only_to_this_site() {
     let (rig, provider) = set_up(&json!({})).await;
     for (return_to, expected) in [("/console", "/console"), ("//example.net", "/workspace")] {
         let visit = Visit::begin(&rig, &format!("tenant={OWN_TENANT}&return_to={return_to}")).await;
-        let response = browse(&rig, "GET", &provider.authorize(&visit, &verified("aiko")), &visit.cookie).await;
+        let response = browse(
+            &rig,
+            "GET",
+            &provider.authorize(&visit, &verified("aiko")),
+            &visit.cookie,
+        )
+        .await;
         assert_eq!(response.header("location"), Some(expected));
     }
 }
@@ -247,7 +277,9 @@ async fn signing_out_ends_the_session() {
 async fn deactivation_ends_access() {
     let (own, other) = ("p".repeat(40), "q".repeat(40));
     let (rig, provider) = set_up(&json!({"scim_token": own})).await;
-    provider.configure(&rig, OTHER_TENANT, &json!({"scim_token": other})).await;
+    provider
+        .configure(&rig, OTHER_TENANT, &json!({"scim_token": other}))
+        .await;
     let cookie = sign_in(&rig, &provider, &verified("aiko")).await.unwrap();
     let token = post(&rig, "/v1/session/token", &cookie).await;
     let token = token["token"].as_str().unwrap();

@@ -106,7 +106,9 @@ async fn token(
     if URL_SAFE_NO_PAD.encode(digest(&SHA256, form["code_verifier"].as_bytes())) != challenge {
         return Err(StatusCode::BAD_REQUEST);
     }
-    Ok(Json(json!({"access_token": "access", "token_type": "Bearer", "id_token": id_token})))
+    Ok(Json(
+        json!({"access_token": "access", "token_type": "Bearer", "id_token": id_token}),
+    ))
 }
 
 async fn user_info(State(provider): State<Arc<Provider>>) -> Json<Value> {
@@ -131,7 +133,10 @@ impl Provider {
     }
 
     pub(super) fn settings(&self, changes: &Value) -> Value {
-        merged(json!({"issuer": self.issuer, "client_id": "kaiwa", "client_secret": "100 %"}), changes)
+        merged(
+            json!({"issuer": self.issuer, "client_id": "kaiwa", "client_secret": "100 %"}),
+            changes,
+        )
     }
 
     /// Saves the settings as the operator.
@@ -153,7 +158,9 @@ impl Provider {
         });
         let claims = merged(defaults, changes);
         let header = json!({"alg": claims["alg"], "kid": claims["kid"]});
-        let input = [&header, &claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let input = [&header, &claims]
+            .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+            .join(".");
         let signer = key_pair(u8::try_from(claims["signer"].as_u64().unwrap()).unwrap());
         let signature = match claims["alg"].as_str() {
             Some("none") => String::new(),
@@ -165,6 +172,9 @@ impl Provider {
         };
         *self.grant.lock().unwrap() = (visit.query["code_challenge"].clone(), format!("{input}.{signature}"));
         *self.user_info.lock().unwrap() = merged(json!({"sub": claims["sub"]}), &claims["user_info"]);
-        format!("/v1/login/callback?code=good&state={}", claims["state"].as_str().unwrap())
+        format!(
+            "/v1/login/callback?code=good&state={}",
+            claims["state"].as_str().unwrap()
+        )
     }
 }

@@ -248,6 +248,32 @@ pub(crate) fn update_attributes(
     if attributes != *d.conversation(id)?.attributes {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }
+    record_source(d, id, changes, source)
+}
+
+/// Records which `staff.` attributes were last set by automation, because those are not verified.
+fn record_source(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    changes: &BTreeMap<String, Option<Value>>,
+    source: AttributeSource,
+) -> Result<(), Rejection> {
+    let before: &crate::features::FeatureState = d.conversation(id)?.features();
+    let mut names = before.automated_attributes.clone();
+    for (name, value) in changes {
+        let is_automated = matches!(source, AttributeSource::Automation) && value.is_some();
+        match is_automated && name.starts_with(crate::command::STAFF_ATTRIBUTES) {
+            true => _ = names.insert(name.clone()),
+            false => _ = names.remove(name),
+        }
+    }
+    if names != before.automated_attributes {
+        let mut state = before.clone();
+        state.automated_attributes = names;
+        let row = d.conversation_mut(id)?;
+        row.extras_mut().features = state.into();
+        row.compact();
+    }
     Ok(())
 }
 

@@ -250,7 +250,10 @@ fn other_author(d: &Draft<'_>, id: ConversationId, customer: &CustomerId, came: 
 /// customer's own word must therefore tie the address to them.
 fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
     let owner = came.claim.and_then(|claim| claim.owner.as_ref());
-    let is_verified_as = |prefix: &str| holds_address(row, &format!("{prefix}{EMAIL}"), came);
+    let is_verified_as = |prefix: &str| {
+        let name = format!("{prefix}{EMAIL}");
+        holds_address(row, &name, came) && !row.features().automated_attributes.contains(&name)
+    };
     *row.customer == *customer
         || owner == Some(&*row.customer)
         || (row.customer.is_address() && row.delivery().reach.as_ref() == Some(came.from))

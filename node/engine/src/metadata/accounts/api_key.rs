@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use routing::ids::{ApiKeyId, Millis, QueueId};
+use routing::ids::{AgentId, ApiKeyId, Millis, QueueId};
 use serde::{Deserialize, Serialize};
 
 use super::account::TokenHash;
@@ -28,7 +28,8 @@ pub struct ApiKey {
     pub queues: Option<BTreeSet<QueueId>>,
     /// The key that created this one. Revoking it revokes this key too.
     pub parent: Option<ApiKeyId>,
-    /// The creator: an agent's ID, or the name of an API key or admin key.
+    /// The creator: an agent's ID, or the name of an API key or admin key. A member or operator who rotates the key
+    /// becomes its creator.
     pub created_by: String,
     /// The time of creation, in Unix milliseconds.
     pub created_at_ms: Millis,
@@ -39,6 +40,11 @@ pub struct ApiKey {
 }
 
 impl ApiKey {
+    /// Returns the member who created the key, or `None` if another key or the operator did.
+    pub fn creator(&self) -> Option<AgentId> {
+        self.created_by.parse().ok()
+    }
+
     /// Returns the time until which the secret with this hash is valid, or `None` if it is not a secret of this key.
     pub fn valid_until(&self, hash: &TokenHash) -> Option<Millis> {
         let expires_at_ms = self.expires_at_ms.unwrap_or(Millis::MAX);

@@ -131,6 +131,7 @@ fn a_rotated_secret_is_valid_until_the_end_of_its_grace_period() {
         to: TokenHash::of(to),
         last_four: String::new(),
         grace_until_ms: Some(500),
+        created_by: "ops".to_owned(),
     };
     for _ in 0..2 {
         accounts.apply(TENANT, rotate("second")).unwrap();

@@ -24,16 +24,16 @@ fn verifier() -> Verifier {
     }
 }
 
-fn lookup(kid: &str) -> Option<(TenantId, TenantKey)> {
+fn lookup(tenant: TenantId, kid: &str) -> Option<TenantKey> {
     let key = |algorithm, material: &str| TenantKey {
         kid: kid.to_owned(),
         algorithm,
         material: material.to_owned(),
     };
-    match kid {
-        "hs" => Some((OWN_TENANT, key(KeyAlgorithm::Hs256, SECRET))),
-        "ed" => Some((OWN_TENANT, key(KeyAlgorithm::EdDsa, PUBLIC_PEM))),
-        "theirs" => Some((OTHER_TENANT, key(KeyAlgorithm::Hs256, OTHER_SECRET))),
+    match (tenant, kid) {
+        (OWN_TENANT, "hs") => Some(key(KeyAlgorithm::Hs256, SECRET)),
+        (OWN_TENANT, "ed") => Some(key(KeyAlgorithm::EdDsa, PUBLIC_PEM)),
+        (OTHER_TENANT, "hs" | "theirs") => Some(key(KeyAlgorithm::Hs256, OTHER_SECRET)),
         _ => None,
     }
 }
@@ -219,7 +219,16 @@ fn token_signed_by_another_tenant_is_rejected() {
     let theirs = SigningKey::Hs256(OTHER_SECRET.to_owned());
     assert_eq!(
         verify(&issue_token("theirs", &theirs, &grant()).unwrap()),
-        Err(AuthError::OtherTenant)
+        Err(AuthError::UnknownKey)
+    );
+    let other = Grant {
+        tenant: OTHER_TENANT,
+        ..grant()
+    };
+    assert_eq!(verify(&hs(&other)), Err(AuthError::BadSignature));
+    assert_eq!(
+        verify(&issue_token("hs", &theirs, &other).unwrap()).unwrap().tenant,
+        OTHER_TENANT
     );
     assert_eq!(
         verify(&issue_token("hs", &theirs, &grant()).unwrap()),

@@ -15,6 +15,7 @@ use super::tenant_files::file;
 const SUE: &str = "[[agent]]\nname = \"sue\"\nrole = \"supervisor\"\nqueues = []\nchannels = {}\n";
 /// A test card number that appears nowhere else, so that the nodes' files can be searched for it.
 const CARD: &str = "5105 1051 0510 5100";
+const WIDE_CARD: &str = "５１０５ー１０５１ー０５１０ー５１００";
 
 async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
     socket.send(&frame).await;
@@ -66,7 +67,7 @@ async fn redacted_text_is_never_written_to_disk() {
     let mut conversations = Vec::new();
     for node in nodes.cluster.ids() {
         let (rest, socket) = (format!("rest-{node}"), format!("socket-{node}"));
-        let start = json!({ "message": said, "attributes": { "card": CARD }, "callback": "KD-0" });
+        let start = json!({ "message": said, "attributes": { "card": CARD, "wide": WIDE_CARD }, "callback": "KD-0" });
         let begun = post(node, "", &rest, start).await;
         let id = begun["receipt"]["conversation"].as_str().unwrap().to_owned();
         post(node, &format!("/{id}/messages"), &rest, json!({ "body": said })).await;
@@ -107,5 +108,5 @@ async fn redacted_text_is_never_written_to_disk() {
         stands("KD-777") >= 3,
         "text sent before the rule existed must be on disk"
     );
-    assert_eq!((stands(CARD), stands("KD-555111")), (0, 0));
+    assert_eq!([CARD, WIDE_CARD, "KD-555111"].map(stands), [0; 3]);
 }

@@ -2,18 +2,17 @@
 
 mod authentication;
 mod connection;
+mod headers;
 pub mod imap;
 pub mod inbound;
 pub mod lmtp;
+mod redaction;
 mod smtp;
 #[cfg(test)]
 mod tests;
 
 use async_trait::async_trait;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use encoding_rs::{Encoding, ISO_2022_JP, SHIFT_JIS};
 use lettre::address::Envelope;
 use lettre::message::dkim::{
     DkimCanonicalization, DkimCanonicalizationType, DkimConfig, DkimSigningAlgorithm, DkimSigningKey,
@@ -23,7 +22,7 @@ use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, Message};
 use mail_parser::{Addr, MessageParser, MimeHeaders};
-use policy::resources::EmailService;
+use policy::resources::{EmailService, Redactor};
 use protocol::attribute::{Attribute, Attributes};
 use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::files::ORIGINAL_EMAIL;
@@ -31,6 +30,7 @@ use routing::ids::{ConversationId, Seq};
 use routing::limits::ADDRESS_MAX_BYTES;
 use routing::verification::VerificationSource;
 
+use self::headers::decode_encoded_words;
 use self::smtp::SmtpClient;
 use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
@@ -103,9 +103,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let host = address.split_once('@').map_or(address, |(_, host)| host);
     let mail = MessageParser::default().parse(raw)?;
     let header = |name: &str| header_of(raw, name).unwrap_or_default();
-    // Some clients start a new text part after each inline image.
-    let texts = (0..mail.text_body_count()).filter_map(|part| mail.body_text(part));
-    let text = texts.collect::<Vec<_>>().join("\n").replace("\r\n", "\n");
+    let text = body_text(&mail);
     let refers = [header("in-reply-to"), header("references")].join(" ");
     let is_report = header("content-type").to_lowercase().contains("report");
     if sender.is_empty() && is_report {
@@ -155,11 +153,6 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         0 => text,
         omitted => format!("({omitted} attachments were not accepted: the limit is {FILES_MAX} per email)\n{text}"),
     };
-    let files = mail.attachments().take(FILES_MAX).map(|part| {
-        let name = files::routes::ordinary_name(part.attachment_name().unwrap_or("file"));
-        (name, Bytes::copy_from_slice(part.contents()))
-    });
-    let original = (ORIGINAL_EMAIL.to_owned(), Bytes::copy_from_slice(raw));
     Some(ParsedEmail::Message(Box::new(InboundMessage {
         id: if id.is_empty() {
             crc32fast::hash(raw).to_string()
@@ -174,8 +167,38 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         thread: thread.or_else(|| parse_message_id(&refers, host).map(|(conversation, _)| conversation)),
         continues_latest: false,
         attributes,
-        files: files.chain([original]).collect(),
+        files: attached_files(&mail, raw),
     })))
+}
+
+fn body_text(mail: &mail_parser::Message<'_>) -> String {
+    // Some clients start a new text part after each inline image.
+    let texts = (0..mail.text_body_count()).filter_map(|part| mail.body_text(part));
+    texts.collect::<Vec<_>>().join("\n").replace("\r\n", "\n")
+}
+
+/// Returns the files to store for an email: its attachments, and then the whole email.
+fn attached_files(mail: &mail_parser::Message<'_>, raw: &[u8]) -> Vec<(String, Bytes)> {
+    let files = mail.attachments().take(FILES_MAX).map(|part| {
+        let name = files::routes::ordinary_name(part.attachment_name().unwrap_or("file"));
+        (name, Bytes::copy_from_slice(part.contents()))
+    });
+    let original = (ORIGINAL_EMAIL.to_owned(), Bytes::copy_from_slice(raw));
+    files.chain([original]).collect()
+}
+
+/// Replaces the files of `message` with those of the redacted form of `raw`, the email that it was read from. The
+/// engine redacts the rest of the message.
+fn redact_files(rules: &Redactor, raw: &[u8], message: &mut InboundMessage) {
+    let Some(redacted) = redaction::redact(rules, raw) else {
+        return;
+    };
+    let mail = MessageParser::default().parse(&redacted).unwrap_or_default();
+    message.files = attached_files(&mail, &redacted);
+    // Converting HTML to text can join a card number with the digits after it, and the engine would then miss it.
+    if mail.text_bodies().any(|part| part.is_text_html()) {
+        message.text = body_text(&mail);
+    }
 }
 
 /// Removes leading reply and forward prefixes, such as `Re:`, from a subject.
@@ -214,99 +237,6 @@ fn auto_reply_reason(sender: &str, header: &impl Fn(&str) -> String) -> Option<&
 pub fn header_of(raw: &[u8], name: &str) -> Option<String> {
     let value = authentication::raw_headers(raw, name).into_iter().next()?;
     Some(decode_encoded_words(&value).trim().to_owned())
-}
-
-/// Decodes RFC 2047 encoded words. Adjacent words in the same charset are joined first, because senders may split them
-/// within a character.
-fn decode_encoded_words(value: &[u8]) -> String {
-    // Older Japanese clients put raw ISO-2022-JP or Shift_JIS in headers.
-    let text = match std::str::from_utf8(value) {
-        Ok(text) if text.contains("\x1b$") => ISO_2022_JP.decode(value).0.into_owned(),
-        Ok(text) => text.to_owned(),
-        Err(_) => SHIFT_JIS.decode(value).0.into_owned(),
-    };
-    let (mut out, mut rest) = (String::new(), text.as_str());
-    let mut last: Option<(&'static Encoding, Vec<u8>)> = None;
-    while let Some(begin) = rest.find("=?") {
-        let between = &rest[..begin];
-        let mut parts = rest[begin + 2..].splitn(4, '?');
-        let (charset, how, word, after) = (parts.next(), parts.next(), parts.next(), parts.next());
-        let found = charset
-            .zip(how)
-            .zip(word)
-            .zip(after)
-            .and_then(|(((charset, how), word), after)| {
-                let charset = charset.split('*').next().unwrap_or(charset);
-                let encoding = Encoding::for_label(charset.as_bytes())?;
-                let bytes = match how {
-                    "B" | "b" => STANDARD
-                        .decode(
-                            word.trim_end_matches('=').to_owned()
-                                + &"=".repeat((4 - word.trim_end_matches('=').len() % 4) % 4),
-                        )
-                        .ok()?,
-                    "Q" | "q" => strip_quotes(word),
-                    _ => return None,
-                };
-                Some((encoding, bytes, after.strip_prefix('=')?))
-            });
-        let Some((encoding, bytes, after)) = found else {
-            flush(&mut last, &mut out);
-            out.push_str(&rest[..begin + 2]);
-            rest = &rest[begin + 2..];
-            continue;
-        };
-        match &mut last {
-            // Whitespace between encoded words is ignored (RFC 2047, section 6.2).
-            Some((known, all)) if *known == encoding && between.trim().is_empty() => {
-                // Each word ends by switching back to ASCII, and the decoder treats two consecutive escape sequences as
-                // an error.
-                if encoding == ISO_2022_JP
-                    && bytes.starts_with(b"\x1b")
-                    && [b"\x1b(B", b"\x1b(J"].iter().any(|back| all.ends_with(*back))
-                {
-                    all.truncate(all.len() - 3);
-                }
-                all.extend(bytes);
-            }
-            _ => {
-                let is_neighbour = last.is_some() && between.trim().is_empty();
-                flush(&mut last, &mut out);
-                out.push_str(if is_neighbour { "" } else { between });
-                last = Some((encoding, bytes));
-            }
-        }
-        rest = after;
-    }
-    flush(&mut last, &mut out);
-    out.push_str(rest);
-    out
-}
-
-fn flush(last: &mut Option<(&'static Encoding, Vec<u8>)>, out: &mut String) {
-    if let Some((encoding, bytes)) = last.take() {
-        out.push_str(&encoding.decode(&bytes).0);
-    }
-}
-
-fn strip_quotes(word: &str) -> Vec<u8> {
-    let (mut bytes, mut rest) = (Vec::new(), word.as_bytes());
-    while let Some((first, after)) = rest.split_first() {
-        let code = after
-            .get(..2)
-            .and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
-        match (first, code) {
-            (b'=', Some(byte)) => {
-                bytes.push(byte);
-                rest = &after[2..];
-                continue;
-            }
-            (b'_', _) => bytes.push(b' '),
-            (other, _) => bytes.push(*other),
-        }
-        rest = after;
-    }
-    bytes
 }
 
 /// Returns the display name from a header value such as `Hana <hana@mail.example>`.

@@ -185,7 +185,7 @@ pub async fn receive(
                     let name = truncate(&name, routing::limits::NAME_MAX_BYTES);
                     refused.push(format!("(the attachment {name} was not accepted: {})", problem.detail));
                 }
-                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "failed to store an attachment of an inbound message");
+                tracing::warn!(%tenant, account, %conversation, why = problem.detail, "failed to store an attachment of an inbound message");
             }
         }
     }

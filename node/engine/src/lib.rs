@@ -32,6 +32,7 @@ pub mod http;
 pub mod metadata;
 pub mod placement;
 pub mod query;
+pub mod redaction;
 pub mod replicas;
 pub mod reports;
 pub mod rpc;

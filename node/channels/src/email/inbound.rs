@@ -16,7 +16,8 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::authentication::is_authenticated;
-use super::{ParsedEmail, read, split_plus_address};
+use super::{ParsedEmail, read, redact_files, split_plus_address};
+use crate::message::InboundMessage;
 use crate::{is_permanent_error, receive, record_delivery_status};
 
 /// An email mailbox, together with the tenant and channel account that own it.
@@ -123,6 +124,26 @@ pub(crate) enum IngestResult {
     Blocked,
 }
 
+/// Applies the tenant's redaction rules to the files of an email.
+async fn redacted(
+    state: &AppState,
+    tenant: TenantId,
+    raw: &[u8],
+    mut message: InboundMessage,
+) -> Result<InboundMessage, Problem> {
+    let rules = engine::redaction::load_rules(&*state.backend, tenant).await?;
+    if rules.is_empty() {
+        return Ok(message);
+    }
+    let raw = raw.to_vec();
+    // An email can hold megabytes of text.
+    let task = tokio::task::spawn_blocking(move || {
+        redact_files(&rules, &raw, &mut message);
+        message
+    });
+    task.await.map_err(|_| Problem::internal())
+}
+
 /// Parses a raw email and commits it as a message or a bounce. `address` and `sender` are the envelope's recipient and
 /// sender.
 pub(crate) async fn ingest(
@@ -153,7 +174,8 @@ pub(crate) async fn ingest(
                     };
                     state.check_sender(*tenant, sender).await?;
                 }
-                receive(state, *tenant, (account, channel), *came).await
+                let message = redacted(state, *tenant, mail, *came).await?;
+                receive(state, *tenant, (account, channel), message).await
             };
             taken.await.map(drop)
         }

@@ -1,3 +1,6 @@
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use encoding_rs::{ISO_2022_JP, SHIFT_JIS};
 use policy::resources::ChannelAccount;
 
 use super::*;

@@ -235,3 +235,45 @@ async fn attachments_are_never_dropped_silently() {
         IngestResult::NoStorage
     ));
 }
+
+#[tokio::test]
+async fn redaction_covers_the_original_email_and_its_attachments() {
+    let rig = with_accounts().await;
+    put(&rig, "resources/redaction_rule/cards", json!({"card_numbers": true})).await;
+    let to = TenantMailbox {
+        tenant: OWN_TENANT,
+        account: "mailbox".to_owned(),
+        channel: "email".to_owned(),
+        settings: serde_json::from_value(mailbox()).unwrap(),
+    };
+    let mail = "From: hana@home.example\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n\
+        --b\r\nContent-Type: text/html\r\n\r\n<div>4111 1111 1111 1111</div><div>12/29</div>\r\n\
+        --b\r\nContent-Disposition: attachment; filename=order.txt\r\n\r\n4111 1111 1111 1111\r\n--b--\r\n";
+    let result = ingest(
+        &rig.state,
+        &to,
+        (&to.settings.address, "hana@home.example"),
+        mail.as_bytes(),
+    )
+    .await;
+    assert!(matches!(result, IngestResult::Accepted));
+
+    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
+    let id = page["conversations"][0]["conversation"].as_str().unwrap();
+    let page = rig
+        .get(&format!("/v1/conversations/{id}/entries"), &supervisor())
+        .await
+        .ok();
+    let mut copies = vec![page.to_string()];
+    let entries = page["entries"].as_array().unwrap().iter();
+    for file in entries.filter_map(|entry| entry["content"]["file"].as_str()) {
+        copies.push(rig.get(&format!("/v1/files/{file}"), &supervisor()).await.text);
+    }
+    assert_eq!(copies.len(), 3);
+    for copy in copies {
+        assert!(
+            copy.contains("**** **** **** 1111") && !copy.contains("4111 1111"),
+            "{copy}"
+        );
+    }
+}

@@ -19,15 +19,14 @@ use foldhash::HashMap;
 use futures::future::join_all;
 use parking_lot::RwLock;
 use policy::resources::{RedactionRule, Redactor, Resource};
-use routing::command::{Command, TOKEN_ATTRIBUTES, Value};
-use routing::contacts::{ContactUpdate, FeedbackKind};
+use routing::command::Command;
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 
 use super::Engine;
 use crate::executor::list_resources;
-use crate::query::feedback::SURVEY_INVITATION;
+use crate::redaction::{compile, user_text};
 use crate::rpc::REDACTION_RULES;
 
 /// How long a node without a replica uses its cached redaction rules before reloading them. The expiry covers a missed
@@ -70,65 +69,6 @@ fn mark(versions: impl Iterator<Item = u64>) -> RulesVersion {
     versions.fold((0, 0), |(count, newest), version| (count + 1, newest.max(version)))
 }
 
-/// Returns the user-written text in a command. It excludes callback numbers, which a rule could mistake for a sensitive
-/// number, and attributes from signed tokens.
-fn user_text(command: &mut Command) -> Vec<&mut String> {
-    let text = |value| match value {
-        &mut Value::Text(ref mut text) => Some(text),
-        _ => None,
-    };
-    match command {
-        Command::PostMessage { body, .. }
-        | Command::PostNote { body, .. }
-        | Command::PostWhisper { body, .. }
-        | Command::Mention { body, .. } => vec![&mut body.text],
-        Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
-        Command::ReceiveMessage { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
-            let texts = attributes.values_mut().filter_map(text);
-            texts.chain([&mut body.text]).collect()
-        }
-        Command::StartConversation {
-            attributes, message, ..
-        } => initial_user_text(attributes, message.as_mut()),
-        Command::StartOutbound(start) => initial_user_text(&mut start.attributes, start.message.as_mut()),
-        Command::SetAttributes { attributes, .. } => attributes.values_mut().flatten().filter_map(text).collect(),
-        Command::UpdateContacts { updates: news, .. } => news.iter_mut().flat_map(|(_, told)| answers(told)).collect(),
-        Command::ApplyTurn(turn) => {
-            let bodies = turn
-                .owner
-                .iter_mut()
-                .flat_map(|(.., moves)| moves.messages.iter_mut().chain(&mut moves.note));
-            (turn.attributes.values_mut().flatten())
-                .filter_map(text)
-                .chain(bodies.map(|body| &mut body.text))
-                .collect()
-        }
-        Command::Rate { comment, .. } => comment.as_mut().into_iter().collect(),
-        _ => Vec::new(),
-    }
-}
-
-fn initial_user_text<'a>(
-    attributes: &'a mut std::collections::BTreeMap<String, Value>,
-    message: Option<&'a mut routing::command::Body>,
-) -> Vec<&'a mut String> {
-    let texts = attributes.iter_mut().filter_map(|(name, value)| match value {
-        Value::Text(text) if !name.starts_with(TOKEN_ATTRIBUTES) => Some(text),
-        _ => None,
-    });
-    texts.chain(message.map(|body| &mut body.text)).collect()
-}
-
-/// Returns the free-text answers of a survey response.
-fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
-    if let ContactUpdate::Feedback(feedback) = told
-        && let FeedbackKind::Survey { comments: words, .. } = &mut feedback.kind
-    {
-        return words.values_mut().collect();
-    }
-    Vec::new()
-}
-
 /// Returns whether the command changes a redaction rule.
 pub(super) fn changes_rules(command: &Command) -> bool {
     let Command::ChangeResources { changes, .. } = command else {
@@ -151,7 +91,9 @@ impl Engine {
                 Some(redaction_rules) => redaction_rules,
                 None => Box::pin(self.load_redaction_rules(tenant)).await?,
             };
-            written.into_iter().for_each(|text| redaction_rules.redact(text));
+            if !redaction_rules.is_empty() {
+                written.into_iter().for_each(|text| text.redact(&redaction_rules));
+            }
         }
         Ok(())
     }
@@ -174,9 +116,7 @@ impl Engine {
         let asked = Instant::now();
         let resources = list_resources(self, tenant, RedactionRule::KIND).await?;
         let mark = mark(resources.iter().map(|resource| resource.version));
-        let said = resources.iter().filter_map(|resource| resource.body.as_deref());
-        let redaction_rules: Result<Redactor, _> = said.map(serde_json::from_str::<RedactionRule>).collect();
-        let redaction_rules = Arc::new(redaction_rules.map_err(|error| EngineError::Internal(error.to_string()))?);
+        let redaction_rules = Arc::new(compile(&resources)?);
         let mut known = self.inner.redaction_rules.0.write();
         if known.get(&tenant).is_none_or(|known| known.asked <= asked) {
             let redaction_rules = redaction_rules.clone();
@@ -215,45 +155,5 @@ impl Engine {
         };
         let directory = self.metadata();
         join_all(directory.nodes.keys().map(|node| tell(NodeId(*node)))).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use routing::command::Body;
-    use routing::ids::ConversationId;
-
-    use super::*;
-
-    #[test]
-    fn user_text_excludes_token_attributes_and_callback_numbers() {
-        let conversation = ConversationId(1);
-        let text = |text: &str| Value::Text(text.to_owned());
-        let said = [
-            ("topic", text("a")),
-            ("token.plan", text("b")),
-            ("items", Value::Number(2)),
-        ];
-        let mut start = Command::StartConversation {
-            conversation,
-            channel: routing::ids::Channel("web_chat".to_owned()),
-            customer: routing::ids::CustomerId("ann".to_owned()),
-            attributes: said.map(|(name, value)| (name.to_owned(), value)).into(),
-            tags: Default::default(),
-            classification: Default::default(),
-            message: Some(Body {
-                media_type: "text/plain".to_owned(),
-                text: "c".to_owned(),
-            }),
-            schedule: None,
-            callback: Some("d".to_owned()),
-        };
-        assert_eq!(user_text(&mut start), ["a", "c"]);
-        let mut rated = Command::Rate {
-            conversation,
-            rating: 5,
-            comment: Some("e".to_owned()),
-        };
-        assert_eq!(user_text(&mut rated), ["e"]);
     }
 }

@@ -30,8 +30,9 @@ impl Transcripts<'_> {
         }
         let mut entry: Option<Entry> = self.decryptor.decrypt_for(id, row).map_err(unreadable)?;
         if let Some(EntryKind::Redacted { of, replacement, .. }) = entry.as_mut().map(|entry| &mut entry.kind)
-            && let Some(EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. }) =
-                self.replacement(id, *of)?.map(|entry| entry.kind)
+            && let Some(
+                EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. },
+            ) = self.replacement(id, *of)?.map(|entry| entry.kind)
         {
             *replacement = body;
         }

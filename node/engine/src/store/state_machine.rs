@@ -29,9 +29,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::applied_events::EventFeed;
 use super::log_codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES, REPORTS,
-    REPLACEMENTS, RESOURCES, STORED_FILES, address_key, child_key, replacement_key, conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain,
-    presence_key, report_key, resource_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES,
+    REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, entry_key, fact_key,
+    feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key, report_key, resource_key,
+    visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -184,7 +185,8 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
                     self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
                     let view = archived_view.as_ref();
-                    let view = view.and_then(|view| codec::decode::<ConversationView>(&view.0, ROW_VALUE_MAX_BYTES).ok());
+                    let view =
+                        view.and_then(|view| codec::decode::<ConversationView>(&view.0, ROW_VALUE_MAX_BYTES).ok());
                     if let Some(view) = view.filter(|view| view.conversation == entry.conversation) {
                         self.closed(tenant, &view);
                     }
@@ -194,7 +196,11 @@ impl RowWriter<'_> {
                     self.put(DERIVED, key, Some(plain(conversation)));
                 }
                 Event::FileDeleted(stored) => {
-                    self.put(STORED_FILES, child_key(tenant, stored.conversation, stored.file.0), None);
+                    self.put(
+                        STORED_FILES,
+                        child_key(tenant, stored.conversation, stored.file.0),
+                        None,
+                    );
                 }
                 // The archived view is final. It includes changes that emit no view, such as a note after closing.
                 Event::Archived { view, .. } => self.closed(tenant, view),
@@ -309,7 +315,11 @@ impl RowWriter<'_> {
                     }
                     if let ContactUpdate::Address { channel, address, .. } = &fact.update {
                         let sealed = self.encrypt(tenant, KeyPath::customer(number(&fact.customer)), fact);
-                        self.put(ADDRESSES, address_key(tenant, of.keys(), channel, address, index, place), sealed);
+                        self.put(
+                            ADDRESSES,
+                            address_key(tenant, of.keys(), channel, address, index, place),
+                            sealed,
+                        );
                     }
                 }
                 _ => {}

@@ -1,0 +1,398 @@
+//! Finds the user-written text in commands, and applies a tenant's redaction rules to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use policy::resources::{RedactionRule, Redactor, Resource};
+use routing::channels::DeliveryStatus;
+use routing::command::{Body, Command, PresenceChange, TOKEN_ATTRIBUTES, Value};
+use routing::contacts::{ContactUpdate, FeedbackKind};
+use routing::ids::TenantId;
+use routing::limits::{
+    ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, NAME_MAX_BYTES, REMARK_MAX_BYTES, SURVEY_COMMENT_MAX_BYTES,
+};
+use routing::resources::ResourceVersion;
+use routing::rich::RICH;
+use routing::turn::Turn;
+use runtime::error::EngineError;
+
+use crate::executor::{CommandExecutor, list_resources};
+use crate::query::feedback::SURVEY_INVITATION;
+
+/// The fields of a rich message that a pattern's replacement would make invalid.
+const RICH_STRUCTURE: [&str; 4] = ["image", "link", "place", "type"];
+
+/// Loads a tenant's redaction rules, for content that the engine cannot read in a command, such as an email file.
+///
+/// # Errors
+/// Fails if the tenant's resources cannot be read.
+pub async fn load_rules(executor: &dyn CommandExecutor, tenant: TenantId) -> Result<Redactor, EngineError> {
+    compile(&list_resources(executor, tenant, RedactionRule::KIND).await?)
+}
+
+pub(crate) fn compile(rules: &[ResourceVersion]) -> Result<Redactor, EngineError> {
+    let bodies = rules.iter().filter_map(|rule| rule.body.as_deref());
+    let rules: Result<Redactor, _> = bodies.map(serde_json::from_str::<RedactionRule>).collect();
+    rules.map_err(|error| EngineError::Internal(error.to_string()))
+}
+
+/// A part of a command that a user wrote.
+pub(crate) enum UserText<'a> {
+    Body(&'a mut Body),
+    /// Free text, with its maximum length in bytes.
+    Text(&'a mut String, usize),
+    /// A name or address that must stay usable, so only card numbers are masked.
+    Identifier(&'a mut String),
+    Tags(&'a mut BTreeSet<String>),
+    Attributes(&'a mut BTreeMap<String, Value>),
+    AttributeChanges(&'a mut BTreeMap<String, Option<Value>>),
+}
+
+impl UserText<'_> {
+    pub(crate) fn redact(self, rules: &Redactor) {
+        let identifier = |mut name: String| {
+            rules.redact_cards(&mut name);
+            name
+        };
+        match self {
+            Self::Body(body) => redact_body(rules, body),
+            Self::Text(text, max_bytes) => within(text, max_bytes, |text| rules.redact(text)),
+            Self::Identifier(text) => rules.redact_cards(text),
+            Self::Tags(tags) => *tags = std::mem::take(tags).into_iter().map(identifier).collect(),
+            Self::Attributes(attributes) => {
+                for (name, mut value) in std::mem::take(attributes) {
+                    // The tenant signed these itself.
+                    if !name.starts_with(TOKEN_ATTRIBUTES) {
+                        redact_value(rules, &mut value);
+                    }
+                    attributes.insert(identifier(name), value);
+                }
+            }
+            Self::AttributeChanges(changes) => {
+                for (name, mut value) in std::mem::take(changes) {
+                    if let Some(value) = &mut value {
+                        redact_value(rules, value);
+                    }
+                    changes.insert(identifier(name), value);
+                }
+            }
+        }
+    }
+}
+
+/// Edits `text`, and truncates it if the edit made it too long. A long replacement must not get an email rejected.
+fn within(text: &mut String, max_bytes: usize, edit: impl FnOnce(&mut String)) {
+    let fitted = text.len() <= max_bytes;
+    edit(text);
+    if fitted {
+        text.truncate(text.floor_char_boundary(max_bytes));
+    }
+}
+
+fn redact_body(rules: &Redactor, body: &mut Body) {
+    let media_type = body.media_type.split(';').next().unwrap_or_default();
+    match media_type.trim().to_ascii_lowercase().as_str() {
+        RICH => rules.redact_json(&mut body.text, &RICH_STRUCTURE),
+        json if json.ends_with("+json") || json.ends_with("/json") => rules.redact_json(&mut body.text, &[]),
+        "text/html" => within(&mut body.text, BODY_MAX_BYTES, |text| rules.redact_html(text)),
+        _ => within(&mut body.text, BODY_MAX_BYTES, |text| rules.redact(text)),
+    }
+    rules.redact_cards(&mut body.media_type);
+}
+
+fn redact_value(rules: &Redactor, value: &mut Value) {
+    match value {
+        Value::Text(text) => within(text, ATTRIBUTE_VALUE_MAX_BYTES, |text| rules.redact(text)),
+        Value::Number(number) => {
+            let mut text = number.to_string();
+            rules.redact_cards(&mut text);
+            if text.contains('*') {
+                *value = Value::Text(text);
+            }
+        }
+        Value::Bool(_) | Value::Decimal(_) => {}
+    }
+}
+
+/// Returns everything in a command that a user wrote. The match is exhaustive so that each new command is considered.
+pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
+    use UserText::{AttributeChanges, Attributes, Identifier, Tags, Text};
+    match command {
+        Command::PostMessage { body, .. }
+        | Command::PostNote { body, .. }
+        | Command::PostWhisper { body, .. }
+        | Command::Mention { body, .. } => vec![UserText::Body(body)],
+        Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
+        Command::ReceiveMessage { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
+            vec![Attributes(attributes), UserText::Body(body)]
+        }
+        Command::StartConversation {
+            attributes,
+            tags,
+            message,
+            callback,
+            ..
+        } => start_text(attributes, tags, message, callback),
+        Command::StartOutbound(start) => start_text(
+            &mut start.attributes,
+            &mut start.tags,
+            &mut start.message,
+            &mut start.callback,
+        ),
+        Command::SetAttributes { attributes, .. } => vec![AttributeChanges(attributes)],
+        Command::UpdateContacts { updates, .. } => updates
+            .iter_mut()
+            .flat_map(|(_, update)| contact_text(update))
+            .collect(),
+        Command::ApplyTurn(turn) => turn_text(turn),
+        Command::Rate { comment, .. } => comment.iter_mut().map(|text| Text(text, REMARK_MAX_BYTES)).collect(),
+        Command::Close { disposition, .. } | Command::FinishWrapUp { disposition, .. } => {
+            disposition.iter_mut().map(|text| Text(text, NAME_MAX_BYTES)).collect()
+        }
+        Command::DeclineOffer { reason, .. } => vec![Text(reason, REMARK_MAX_BYTES)],
+        // Mail servers quote the message that they refuse.
+        Command::UpdateDelivery { status, .. } => match status {
+            DeliveryStatus::Failed(reason) | DeliveryStatus::Missed(reason) => vec![Text(reason, REMARK_MAX_BYTES)],
+            DeliveryStatus::Accepted(_) | DeliveryStatus::Delivered | DeliveryStatus::Read => Vec::new(),
+        },
+        // The reserved name restricts the file to staff.
+        Command::BeginFile { name, .. } if name.as_str() == routing::files::ORIGINAL_EMAIL => Vec::new(),
+        Command::BeginFile { name, .. } => vec![Text(name, NAME_MAX_BYTES)],
+        Command::SignIn { presence, .. } | Command::SetPresence { presence, .. } => match presence {
+            PresenceChange::Away(reason) => vec![Identifier(reason)],
+            PresenceChange::Available | PresenceChange::Draining => Vec::new(),
+        },
+        Command::RequestCallback { contact, .. } => vec![Identifier(contact)],
+        Command::PlaceHold { reason, .. } => vec![Identifier(reason)],
+        Command::SetExternalParticipant { name, .. } => vec![Identifier(name)],
+        Command::ChangeTags { add, .. } => vec![Tags(add)],
+        // A part of a file cannot be read on its own. The email channel redacts its files before it stores them.
+        Command::AppendFile { .. } => Vec::new(),
+        // These contain only configuration, IDs, numbers and text that kaiwa writes.
+        Command::PutTenant { .. }
+        | Command::PutQueue { .. }
+        | Command::RemoveQueue { .. }
+        | Command::PutSkill { .. }
+        | Command::RemoveSkill { .. }
+        | Command::PutAgent { .. }
+        | Command::RemoveAgent { .. }
+        | Command::PutRules { .. }
+        | Command::MarkRead { .. }
+        | Command::Pause { .. }
+        | Command::Resume { .. }
+        | Command::Reopen { .. }
+        | Command::CustomerLeft { .. }
+        | Command::CustomerReturned { .. }
+        | Command::OverrideConversation { .. }
+        | Command::Transfer { .. }
+        | Command::Pull { .. }
+        | Command::AssignManually { .. }
+        | Command::SignOut { .. }
+        | Command::ConnectionsLost { .. }
+        | Command::ConnectionsBack { .. }
+        | Command::AcceptOffer { .. }
+        | Command::ExtendWrapUp { .. }
+        | Command::Offer { .. }
+        | Command::Fire { .. }
+        | Command::OfferToMany { .. }
+        | Command::ShareRing { .. }
+        | Command::ActivatePolicy { .. }
+        | Command::PutRouting { .. }
+        | Command::PutCalendar { .. }
+        | Command::RemoveCalendar { .. }
+        | Command::ExtendCalendar { .. }
+        | Command::ExtendDays { .. }
+        | Command::Invite { .. }
+        | Command::AnswerInvitation { .. }
+        | Command::JoinAs { .. }
+        | Command::LeaveConversation { .. }
+        | Command::RemoveParticipant { .. }
+        | Command::CompleteTransfer { .. }
+        | Command::Schedule { .. }
+        | Command::CancelSchedule { .. }
+        | Command::ChangeResources { .. }
+        | Command::Checkpoint { .. }
+        | Command::Identify { .. }
+        | Command::FinishFile { .. }
+        | Command::RemoveFile { .. }
+        | Command::DeleteFile { .. }
+        | Command::ReleaseFiles { .. }
+        | Command::InitializeKeys { .. }
+        | Command::Erase { .. }
+        | Command::PurgeBefore { .. }
+        | Command::Redact(_)
+        | Command::ReleaseHold { .. }
+        | Command::SetQuotas { .. }
+        | Command::DeleteTenant
+        | Command::RecordView { .. }
+        | Command::RecordChange { .. }
+        | Command::MarkMentionsSeen { .. }
+        | Command::RequestHuman { .. }
+        | Command::Reroute { .. }
+        | Command::SetPushSubscription { .. } => Vec::new(),
+    }
+}
+
+fn start_text<'a>(
+    attributes: &'a mut BTreeMap<String, Value>,
+    tags: &'a mut BTreeSet<String>,
+    message: &'a mut Option<Body>,
+    callback: &'a mut Option<String>,
+) -> Vec<UserText<'a>> {
+    let mut found = vec![UserText::Attributes(attributes), UserText::Tags(tags)];
+    found.extend(message.as_mut().map(UserText::Body));
+    found.extend(callback.as_mut().map(UserText::Identifier));
+    found
+}
+
+fn turn_text(turn: &mut Turn) -> Vec<UserText<'_>> {
+    let mut found = vec![
+        UserText::AttributeChanges(&mut turn.attributes),
+        UserText::Tags(&mut turn.tags),
+    ];
+    if let Some((.., actions)) = &mut turn.owner {
+        found.extend(actions.messages.iter_mut().chain(&mut actions.note).map(UserText::Body));
+        let flow = actions.state.as_mut().and_then(|state| state.flow.as_mut());
+        // The question comes from a stored message, but joining its lines can reveal a number.
+        found.extend(flow.map(|flow| UserText::Identifier(&mut flow.state.question)));
+    }
+    found
+}
+
+fn contact_text(update: &mut ContactUpdate) -> Vec<UserText<'_>> {
+    match update {
+        ContactUpdate::Fields(fields) => vec![UserText::AttributeChanges(fields)],
+        ContactUpdate::Feedback(feedback) => match &mut feedback.kind {
+            FeedbackKind::Survey { comments, .. } => {
+                let answers = comments.values_mut();
+                answers
+                    .map(|text| UserText::Text(text, SURVEY_COMMENT_MAX_BYTES))
+                    .collect()
+            }
+            FeedbackKind::Order { .. } => Vec::new(),
+        },
+        ContactUpdate::Address { .. } | ContactUpdate::Merge { .. } => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::command::{Author, Principal};
+    use routing::ids::{Channel, ConversationId, CustomerId, FileId};
+    use routing::rich::RichMessage;
+    use serde_json::json;
+
+    use super::*;
+
+    const CARD: &str = "4111 1111 1111 1111";
+    const CONVERSATION: ConversationId = ConversationId(1);
+
+    fn redacted(mut command: Command) -> Command {
+        let rules = json!([{"card_numbers": true}, {"pattern": "KD-[0-9]+", "replacement": "[a \"customer\" number]"}]);
+        let rules = Redactor::from_iter(serde_json::from_value::<Vec<RedactionRule>>(rules).unwrap());
+        user_text(&mut command).into_iter().for_each(|text| text.redact(&rules));
+        command
+    }
+
+    fn message(media_type: &str, text: String) -> Command {
+        let media_type = media_type.to_owned();
+        Command::PostMessage {
+            conversation: CONVERSATION,
+            author: Author::Customer,
+            body: Body { media_type, text },
+        }
+    }
+
+    fn redacted_text(command: Command) -> String {
+        let Command::PostMessage { body, .. } = redacted(command) else {
+            unreachable!()
+        };
+        body.text
+    }
+
+    #[test]
+    fn no_command_keeps_a_card_number() {
+        let (conversation, card) = (CONVERSATION, || CARD.to_owned());
+        let customer = CustomerId("ann".to_owned());
+        let by = Principal::Customer(customer.clone());
+        let fields = BTreeMap::from([
+            (card(), Some(Value::Text(card()))),
+            ("number".to_owned(), Some(Value::Number(4_111_111_111_111_111))),
+        ]);
+        for command in [
+            message("text/html", "<b>4111</b> 1111 1111 1111".to_owned()),
+            Command::SetAttributes {
+                conversation,
+                attributes: fields.clone(),
+            },
+            Command::UpdateContacts {
+                updates: vec![(customer, ContactUpdate::Fields(fields))],
+                by: by.clone(),
+            },
+            Command::BeginFile {
+                file: FileId(1),
+                conversation,
+                by,
+                name: format!("{CARD}.png"),
+                bytes: 1,
+            },
+            Command::Close {
+                conversation,
+                by: Author::System,
+                disposition: Some(card()),
+                resolved: None,
+            },
+            Command::RequestCallback {
+                conversation,
+                by: Author::Customer,
+                contact: card(),
+            },
+            Command::Rate {
+                conversation,
+                rating: 5,
+                comment: Some(card()),
+            },
+            Command::ChangeTags {
+                conversation,
+                add: [card()].into(),
+                remove: BTreeSet::new(),
+            },
+        ] {
+            let stored = format!("{:?}", redacted(command));
+            assert!(stored.contains("****") && !stored.contains("4111"), "{stored}");
+        }
+    }
+
+    #[test]
+    fn patterns_skip_token_attributes_and_callback_numbers() {
+        let attributes = [("topic", "KD-1"), ("token.id", "KD-2")];
+        let start = Command::StartConversation {
+            conversation: CONVERSATION,
+            channel: Channel("web_chat".to_owned()),
+            customer: CustomerId("ann".to_owned()),
+            attributes: attributes
+                .map(|(name, text)| (name.to_owned(), Value::Text(text.to_owned())))
+                .into(),
+            tags: BTreeSet::new(),
+            classification: Default::default(),
+            message: None,
+            schedule: None,
+            callback: Some("KD-3".to_owned()),
+        };
+        let stored = format!("{:?}", redacted(start));
+        assert_eq!(
+            ["KD-1", "KD-2", "KD-3"].map(|id| stored.contains(id)),
+            [false, true, true]
+        );
+    }
+
+    #[test]
+    fn redacted_messages_stay_valid() {
+        let rich =
+            json!({"text": "KD-1", "cards": [{"title": "4111 1111\n1111 1111", "link": "https://KD-1.example"}]});
+        let rich = RichMessage::parse(&redacted_text(message(RICH, rich.to_string()))).unwrap();
+        assert_eq!(rich.text.as_deref(), Some("[a \"customer\" number]"));
+        assert_eq!(rich.cards[0].title.as_deref(), Some("**** ****\n**** 1111"));
+        let full = message("text/plain", "KD-1".repeat(BODY_MAX_BYTES / 4));
+        assert_eq!(redacted_text(full).len(), BODY_MAX_BYTES);
+    }
+}

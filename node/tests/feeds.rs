@@ -166,3 +166,16 @@ async fn sockets_close_cleanly_from_either_side() {
     stopped.unwrap();
     assert_eq!((feed, chat), (1001, 1001));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn feed_socket_refuses_a_large_message() {
+    let nodes = Nodes::with_tenant(1, &file("\"support\"")).await;
+    let mut feed = socket(&nodes, 1, "after=latest").await.unwrap();
+    feed.send(&json!("x".repeat(5_000))).await;
+    loop {
+        if let tungstenite::Message::Close(frame) = feed.next().await {
+            assert_eq!(u16::from(frame.expect("a close code").code), 1009);
+            break;
+        }
+    }
+}

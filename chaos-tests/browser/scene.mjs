@@ -94,8 +94,8 @@ class Scene {
   }
 
   /** Returns a signed token with no `nbf` claim, so that nodes whose clocks are set back accept it. */
-  token(role, sub) {
-    const claims = { tenant: this.tenant, role, sub, aud: "kaiwa", exp: Math.floor(Date.now() / 1000) + 86400 };
+  token(role, sub, more = {}) {
+    const claims = { tenant: this.tenant, role, sub, aud: "kaiwa", exp: Math.floor(Date.now() / 1000) + 86400, ...more };
     const said = [{ alg: "HS256", kid: this.name }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${said}.${createHmac("sha256", SECRET).update(said).digest("base64url")}`;
   }

@@ -54,6 +54,8 @@ pub(crate) enum Suite {
     Storage,
     /// Test the HTTP API, SCIM and webhooks with third-party tools such as Schemathesis
     Api,
+    /// Test abuse limits, isolation, sessions, secrets, redaction and erasure against a running node
+    Security,
     /// Check alerts, dashboards and runbooks against Prometheus, validate the Kubernetes manifests, and run cargo-deny
     Ops,
     /// Fuzz every decoder of external input with libFuzzer
@@ -95,6 +97,7 @@ impl Suite {
             Self::Integrations => suites.integrations(),
             Self::Storage => suites.storage(),
             Self::Api => suites.api(),
+            Self::Security => suites.security(),
             Self::Ops => suites.ops(),
             Self::Fuzz => suites.fuzz(),
             Self::Upgrade => suites.upgrade(),
@@ -371,6 +374,17 @@ impl Suites<'_> {
                 .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
             self.counterpart("webhooks").needs(&verifiers),
         ]
+    }
+
+    fn security(&self) -> Vec<Check> {
+        let topic = |name| {
+            let script = Step::new(&format!("python3 chaos-tests/counterparts/security {name}"));
+            self.with_binary(name, script).needs(&[PYTHON, OPENSSL])
+        };
+        let topics = "privacy visitors identity integrations isolation staff sign_in credentials";
+        let browser = self.with_binary("workspace", Step::new("node chaos-tests/browser/security.mjs"));
+        let checks = topics.split(' ').map(topic);
+        checks.chain([browser.needs(&[NODE, CHROMIUM, AXE])]).collect()
     }
 
     fn ops(&self) -> Vec<Check> {

@@ -214,6 +214,11 @@ impl InMemoryBackend {
         *self.rows.0.lock() = rows.clone();
     }
 
+    /// Replaces the cluster metadata with a copy from [`Self::rows_hash`].
+    pub fn restore_metadata(&self, metadata: &ClusterMetadata) {
+        self.directory.lock().clone_from(metadata);
+    }
+
     /// Simulates a node with stale cluster metadata by hiding all token signing keys until the next metadata refresh.
     pub fn forget_keys(&self) {
         *self.known_elsewhere.lock() = std::mem::take(&mut self.directory.lock().keys);

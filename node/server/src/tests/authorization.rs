@@ -33,6 +33,8 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "whispers" => json!({"body": {"text": "x"}}),
         "snooze" => json!({"epoch": epoch, "schedule": {"at_ms": 90_000}}),
         "callback" => json!({"contact": "+81 3 1234 5678"}),
+        "hold" => json!({"reason": "Case 114"}),
+        "entries/{seq}/redact" => json!({}),
         "rating" => json!({"rating": 5}),
         "wrap-up/extend" => json!({"epoch": epoch, "by_ms": 1}),
         _ => panic!("no body known for {path}; add it"),
@@ -51,7 +53,7 @@ fn operations(conversation: &str, epoch: u64) -> Vec<(String, String, Option<Val
             let body = (!operation["requestBody"].is_null()).then(|| body_for(path, epoch));
             found.push((
                 method.to_uppercase(),
-                path.replace("{conversation}", conversation),
+                path.replace("{conversation}", conversation).replace("{seq}", "1"),
                 body,
             ));
         }

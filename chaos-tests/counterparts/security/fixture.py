@@ -340,7 +340,7 @@ authserv_id = "mx.example.org"
 
     def begin_sign_in(self):
         """Returns the browser's `Cookie` header and the parameters of the authorization request."""
-        redirect = self.call("GET", f"/v1/login?tenant={self.id}")
+        redirect = self.call("GET", f"/v1/login?workspace={self.id}")
         location = redirect.headers.get("location", "")
         require(location.startswith(self.server.web.issuer), f"no redirect to the provider: {redirect} {location}")
         cookies = "; ".join(f"{name}={value}" for name, value in redirect.cookies().items())

@@ -13,8 +13,8 @@ await play("administrator", async (scene) => {
   const { cluster } = scene;
   const began = Date.now();
   const link = await cluster.startAlone(options.kaiwa, scene.folder);
-  assert.equal((await fetch(`${cluster.api}/admin`)).status, 404, "the admin console must not be served on the public port");
-  const ada = await scene.open(link);
+  assert.doesNotMatch(await (await fetch(`${cluster.api}/admin`)).text(), /<form/, "the public port must not ask for the operator's key");
+  const ada = await scene.open(link.replace("#", "?page=guide#"));
   const does = (what, work) => scene.task("administrator", ada, what, work);
   const settled = () => ada.has("the page is ready", `!${ada.$("main")}.inert`);
   const goes = (page) => ada.hits("nav a", page).then(() => ada.sees(page, "main h1")).then(settled);
@@ -186,7 +186,7 @@ await play("administrator", async (scene) => {
 
   let kens;
   await does("promote an agent to supervisor and create a sign-in link", async () => {
-    await goes("Agents").then(() => opens("ken")).then(() => ada.hits(field("/supervisor"))).then(saves);
+    await goes("Agents").then(() => opens("ken")).then(() => ada.chooses(field("/role"), "Supervisor")).then(saves);
     await opens("ken").then(() => presses("A link to the desk"));
     [, kens] = (await ada.reads("dialog pre")).split("#token=");
     await ada.press("Escape");

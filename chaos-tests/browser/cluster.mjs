@@ -2,7 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
-import { createWriteStream } from "node:fs";
+import { createWriteStream, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { until } from "./chrome.mjs";
@@ -58,8 +58,8 @@ export class Cluster {
   }
 
   /**
-   * Starts a single node with `kaiwa start` instead of the demo, and returns the admin console link that it prints.
-   * Later calls reuse the same ports and data.
+   * Starts a single node with `kaiwa start` instead of the demo, and returns a link to the operator's console. Sets
+   * `setupLink` to the first-run link, if one is printed. Later calls reuse the same ports and data.
    */
   async startAlone(kaiwa, folder, environment = {}) {
     const port = (this.port ??= await freePorts());
@@ -69,12 +69,14 @@ export class Cluster {
     let text = "";
     this.process.stdout.on("data", (data) => (text += data));
     this.process.stderr.pipe(createWriteStream(join(folder, "node.log"), { flags: "a" }));
-    const { found: [link, url, key] } = await until("the node is up", 90000, () => {
+    const { found: [, url] } = await until("the node is up", 90000, () => {
       if (this.process.exitCode !== null) throw new Error(`the node has exited:\n${text}`);
-      return /(http\S+)\/admin#token=(\S+)(?=\n)/.exec(text);
+      return /(http\S+)\/admin\?page=guide/.exec(text);
     });
+    const [, key] = /admin_keys = .* key = "(\w+)"/.exec(readFileSync(join(folder, "kaiwa-data", "node.toml"), "utf8"));
+    this.setupLink = /http\S+#invitation=\S+/.exec(text)?.[0];
     [this.api, this.admin] = [`http://127.0.0.1:${port + 1}`, { url, key }];
-    return link;
+    return `${url}/admin#token=${key}`;
   }
 
   async state() {

@@ -102,7 +102,7 @@ try {
     });
   };
   const [mia, ken, sue] = [await person("agent", "mia", api[0]), await person("agent", "ken", api[1]), await person("supervisor", "sue", api[2])];
-  for (const desk of [mia, ken, sue]) await desk.does("Sign in");
+  for (const desk of [mia, ken, sue]) await desk.does("Go online");
 
   const ann = await person("customer", "ann", api[1], "chat");
   await ann.click(`document.querySelector("#start-text")`);

@@ -46,7 +46,7 @@ try {
     found?.click();
     return Boolean(found);
   })()`));
-  await click("Sign in");
+  await click("Go online");
   const ann = await chrome.open(page);
   const say = (text) => ann.run(`document.querySelector("input").value = ${JSON.stringify(text)}; document.querySelector("button").click()`);
   await until("the customer's page is ready", 10000, () => ann.run(`document.querySelector("button")?.disabled === false`));

@@ -27,7 +27,7 @@ try {
   const desk = await chrome.open(`${node}/workspace#token=${cluster.agent}`);
   const button = (text, among = "main") =>
     `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
-  await desk.click(button("サインイン"));
+  await desk.click(button("オンラインにする"));
   await until("the agent is available", 20000, async () => (await cluster.presence()) === "available");
 
   // The widget uses the host page's language and direction. The URL path selects the direction.

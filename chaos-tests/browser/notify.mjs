@@ -70,7 +70,7 @@ try {
   const desk = await chrome.open(`${api}/workspace#token=${cluster.agent}`);
   const button = (text, what = "body") =>
     `[...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
-  await desk.click(button("Sign in"));
+  await desk.click(button("Go online"));
   await soon("the agent is available", async () => (await cluster.presence()) === "available");
 
   const page = await chrome.open(`${origin}/mugs/7`);

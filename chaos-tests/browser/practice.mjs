@@ -48,7 +48,7 @@ try {
     await desk.type(text);
     await desk.press("Enter");
   };
-  await desk.click(button("Sign in"));
+  await desk.click(button("Go online"));
   await desk.click(button("Accept", "#offers"));
   await says("dishwasher");
   await answer("Which of them do you have?");

@@ -35,7 +35,7 @@ try {
   const desk = await chrome.open(`${node}/workspace#token=${cluster.agent}`);
   const colleague = await chrome.open(`${node}/workspace#token=${cluster.supervisor}`);
   const says = (text) => desk.run(`document.querySelector("#talk").innerText.includes(${JSON.stringify(text)})`);
-  await task("agent", desk, "sign in", () => desk.click(button("Sign in")), async () => (await cluster.presence()) === "available");
+  await task("agent", desk, "sign in", () => desk.click(button("Go online")), async () => (await cluster.presence()) === "available");
 
   const shop = await chrome.open(`${cluster.page}/shop`);
   const reads = (text) => shop.run(`${inWidget("#page")}?.innerText.includes(${JSON.stringify(text)}) ?? false`);

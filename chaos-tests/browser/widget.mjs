@@ -42,7 +42,7 @@ try {
     await click("Send");
   };
   const atDesk = (text) => soon(`"${text}" in the agent workspace`, () => desk.run(`document.querySelector("#entries").innerText.includes(${JSON.stringify(text)})`));
-  await click("Sign in");
+  await click("Go online");
   await soon("the agent is available", async () => (await cluster.presence()) === "available");
 
   const shop = await chrome.open(`${cluster.page}/shop`);

@@ -275,6 +275,7 @@ impl Suites<'_> {
             self.with_binary(name, script).needs(&[NODE, CHROMIUM, AXE])
         };
         let mut checks = vec![
+            page("accounts").needs(&[Root, Debian("postfix", "postfix")]),
             page("away"),
             page("supervisor").needs(&[FAKETIME]),
             page("first-chat").needs(&[CURL, PYTHON]),

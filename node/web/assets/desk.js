@@ -9,12 +9,13 @@ import { Composer } from "/web/composer.js";
 import { Connection } from "/web/connection.js";
 import { deskWords } from "/web/desk-words.js";
 import { cameTo, noteFailure, Entries, writerOf } from "/web/entries.js";
-import { $, ask, banner, credentials, renewal, signedIn, waits } from "/web/page.js";
+import { $, banner, waits } from "/web/page.js";
 import { Palette } from "/web/palette.js";
 import { Past } from "/web/past.js";
 import { Api, clock, element, make, moment, sendOnEnter, sendsFiles, typist } from "/web/parts.js";
 import { called, Person } from "/web/person.js";
 import { plain, rich } from "/web/rich.js";
+import { authenticate, canOpen, credential, has, renew, signOut, verify, withCredential } from "/web/session.js";
 import { Transcript } from "/web/transcript.js";
 
 const say = deskWords(navigator.languages);
@@ -27,7 +28,6 @@ let connection;
 let api;
 let me = null;
 let myName = "";
-let supervisor = false;
 let presence = "offline";
 let chosen = null;
 const offers = new Map(); // conversation → { epoch, deadline_ms, from_ms, customer, queue }
@@ -77,7 +77,9 @@ let calls;
 let beside;
 let countParts;
 
-function begin({ token }) {
+function begin({ token, isEmbedded }) {
+  $("offline").hidden = true;
+  $("account").hidden = isEmbedded;
   api = new Api(() => connection);
   past = new Past(api, say, (entry, known) => entries.make(entry, known));
   calls = new Calls($("calls"), past, say, { chats, titled, notice, changed: show });
@@ -91,11 +93,10 @@ function begin({ token }) {
   banner(say.connecting);
   connection = new Connection(token, {
     status: (state) => banner(state && say[state]),
-    welcome: ({ subject, name, role }) => {
+    welcome: ({ subject, name }) => {
       me = subject;
       myName = name;
-      supervisor = role === "supervisor";
-      signedIn($("office"), () => connection.token).hidden = !supervisor;
+      withCredential($("office")).hidden = !canOpen("/console");
       const wanted = new URLSearchParams(location.search).get("monitor"); // by the wallboard
       history.replaceState(null, "", location.pathname);
       if (wanted) monitor(wanted);
@@ -122,14 +123,17 @@ function begin({ token }) {
       }
       show();
     },
-    refused: (code, detail) => ask(`${detail} (${code})`, begin),
-    ...renewal(token),
+    // With a valid cookie, signing in would not help. Either another tab has replaced the session, or the refusal has
+    // another cause, such as the page's origin.
+    refused: (code, detail) => verify().then(() => (code === "session_expired" ? location.reload() : banner(`${detail} (${code})`))),
+    ...(isEmbedded ? {} : { renew: () => renew() }),
   });
+  credential.onToken = (next) => (connection.token = next);
   connection.start().then(show);
   setInterval(() => findTargets(search), 30000);
   setInterval(showOffers, 250);
-  setInterval(() => supervisor && showAll(), 5000);
-  setTimeout(() => supervisor && showAll(), 1000);
+  setInterval(() => has("conversations:manage") && showAll(), 5000);
+  setTimeout(() => has("conversations:manage") && showAll(), 1000);
 }
 
 // ---- what comes
@@ -788,6 +792,7 @@ $("news-read").onclick = () => {
 $("sign-in").onclick = () => command({ type: "sign_in", presence: { state: "available" } });
 $("sign-in").addEventListener("click", () => alerts.askLeave());
 $("sign-out").onclick = () => command({ type: "sign_out" });
+$("log-out").onclick = () => signOut().catch(() => banner(say.sign_out_failed));
 $("available").onclick = () => command({ type: "presence", presence: { state: "available" } });
 $("away").onclick = () => command({ type: "presence", presence: { state: "away", reason: "break" } });
 $("finish").onclick = () => command({ type: "presence", presence: { state: "draining" } });
@@ -810,4 +815,4 @@ addEventListener("keydown", (event) => {
 addEventListener("focus", show);
 document.addEventListener("visibilitychange", show);
 
-credentials(begin);
+authenticate({ onFailure: () => ($("offline").hidden = false) }).then(begin);

@@ -35,9 +35,11 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The URL path of the admin console. Only the admin port serves it, so that users never enter an admin API key on the
-/// public port.
+/// The URL path of the admin console. On the public port it uses the session of a workspace's administrator.
 const ADMIN: &str = "/admin";
+/// The variant of the admin console that asks for the operator's key. Only the admin port serves it, so that nobody
+/// enters that key on the public port.
+const OPERATOR_PAGE: &str = "operator.html";
 
 #[derive(RustEmbed)]
 #[folder = "assets"]
@@ -64,6 +66,7 @@ static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
 fn url_path(file: &str) -> String {
     match (file, file.strip_suffix(".html")) {
         ("index.html", _) => "/".to_owned(),
+        (OPERATOR_PAGE, _) => ADMIN.to_owned(),
         ("loader.js", _) => "/widget.js".to_owned(),
         (_, Some(page)) => format!("/{page}"),
         (_, None) => format!("/web/{file}"),
@@ -108,18 +111,19 @@ fn compress(content: &[u8]) -> io::Result<Bytes> {
 /// `nodes` returns the current URLs of the cluster's nodes, which the Content Security Policy allows the pages to
 /// connect to.
 pub fn router(nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
-    serving(|path| path != ADMIN, nodes)
+    serving(|asset| asset.file != OPERATOR_PAGE, nodes)
 }
 
-/// Returns a router that serves the admin console at `/admin` on the admin listener. The page may connect only to that
-/// listener.
+/// Returns a router that serves the operator's console at `/admin` on the admin listener. The page may connect only to
+/// that listener.
 pub fn admin_router() -> Router {
-    serving(|path| path == ADMIN || path.starts_with("/web/"), Vec::new).route("/", get(async || Redirect::to(ADMIN)))
+    let is_served = |asset: &Asset| asset.file == OPERATOR_PAGE || asset.path.starts_with("/web/");
+    serving(is_served, Vec::new).route("/", get(async || Redirect::to(ADMIN)))
 }
 
-fn serving(is_served: fn(&str) -> bool, nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
+fn serving(is_served: fn(&Asset) -> bool, nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
     let mut router = Router::new();
-    for asset in ASSETS.iter().filter(|asset| is_served(&asset.path)) {
+    for asset in ASSETS.iter().filter(|asset| is_served(asset)) {
         let nodes = nodes.clone();
         let handler = move |request: HeaderMap| async move {
             let policy = policy(request.get(header::HOST), &nodes());
@@ -226,12 +230,27 @@ mod tests {
             ("/", "index.html", HTML),
             ("/workspace", "workspace.html", HTML),
             ("/console", "console.html", HTML),
-            (ADMIN, "console.html", HTML),
+            ("/sign-in", "sign-in.html", HTML),
+            ("/account", "account.html", HTML),
             ("/widget.js", "loader.js", SCRIPT),
             ("/web/widget.js", "widget.js", SCRIPT),
             ("/web/office/office.css", "office/office.css", CSS),
         ] {
             assert_eq!((asset(path).file.as_str(), asset(path).media_type), (file, media_type));
+        }
+    }
+
+    #[test]
+    fn only_the_operators_console_asks_for_a_key() {
+        let consoles = ASSETS.iter().filter(|asset| asset.path == ADMIN);
+        assert_eq!(
+            Vec::from_iter(consoles.map(|asset| asset.file.as_str())),
+            [OPERATOR_PAGE, "console.html"]
+        );
+        for asset in ASSETS.iter().filter(|asset| asset.media_type == HTML) {
+            let has_form = String::from_utf8_lossy(&asset.content).contains("login-token");
+            let may_have_form = [OPERATOR_PAGE, "chat.html"].contains(&asset.file.as_str());
+            assert_eq!(has_form, may_have_form, "{}", asset.file);
         }
     }
 
@@ -266,9 +285,13 @@ mod tests {
     }
 
     #[test]
-    fn console_strings_have_japanese_translations() {
-        let words = text_of("/web/office/words.js");
-        for (path, text) in texts().filter(|(path, _)| path.starts_with("/web/office/")) {
+    fn strings_have_japanese_translations() {
+        for (path, text) in texts() {
+            let mut directories = ["/web/office/", "/web/account/"].into_iter();
+            let Some(directory) = directories.find(|directory| path.starts_with(directory)) else {
+                continue;
+            };
+            let words = text_of(&format!("{directory}words.js"));
             let calls = text
                 .match_indices("t(\"")
                 .filter(|(at, _)| !text[..*at].ends_with(char::is_alphanumeric));

@@ -44,7 +44,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct LoginParams {
-    /// The ID (`ten_…`) or name of the workspace to sign in to.
+    /// The ID (`ten_…`) or name of the workspace to sign in to. It can be omitted if the cluster has only one.
     workspace: Option<String>,
     /// An alias of `workspace`.
     tenant: Option<String>,
@@ -71,12 +71,12 @@ async fn begin(State(state): State<AppState>, QueryParams(params): QueryParams<L
     }
 }
 
-/// Finds a tenant by its ID, or by its name if no other tenant has the same one.
+/// Finds a tenant by its ID, or by its name if no other tenant has the same one. An empty name means the only tenant.
 fn find_tenant(state: &AppState, workspace: &str) -> Option<TenantId> {
     workspace.parse().ok().or_else(|| {
         let metadata = state.backend.metadata();
         let all = metadata.tenants.values();
-        let mut named = all.filter(|record| record.name.eq_ignore_ascii_case(workspace));
+        let mut named = all.filter(|record| workspace.is_empty() || record.name.eq_ignore_ascii_case(workspace));
         let first = named.next()?.tenant;
         named.next().is_none().then_some(first)
     })
@@ -162,7 +162,9 @@ async fn finish(
     let secret = login.client_secret.as_ref().map(|secret| state.unseal(tenant, secret));
     let secret = secret.transpose()?;
     let provider = state.extension::<Sso>().provider(tenant);
-    let user = provider.authenticate(state, (login, secret), &attempt, params.code).await?;
+    let user = provider
+        .authenticate(state, (login, secret), &attempt, params.code)
+        .await?;
     let admission = Admission::new(state, tenant, &config, &user)?;
     let mut cookies = vec![clear_cookie(state)?];
     if let Some(session) = attempt.link {

@@ -1,7 +1,8 @@
 // Agents: what they serve and can do, their role, and how they get in.
 
-import { byName, call, every, get, newId, of, publicAddress, session } from "/web/office/api.js";
+import { byName, call, can, every, get, newId, of, publicAddress, readablePolicy, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
+import { accountPanel } from "/web/office/invitations.js";
 import { button, buttons, copyable, panel, plain, popup, presenceOf, quiet, risky, table, when } from "/web/office/look.js";
 import { choicesOf } from "/web/office/policy.js";
 import { label, t } from "/web/office/words.js";
@@ -44,7 +45,7 @@ async function showAll({ root, go }, policy) {
   };
   find("");
   const search = make("input", { type: "search", placeholder: t("Search"), ariaLabel: t("Search"), oninput: () => find(search.value) });
-  root.append(panel("", buttons(button(t("New"), () => go({ id: "new" }), "primary"), search), rows, more));
+  root.append(panel("", buttons(can("members:write") ? button(t("New"), () => go({ id: "new" }), "primary") : "", search), rows, more));
 }
 
 async function access({ go }, id, name) {
@@ -80,8 +81,9 @@ async function showOne(view, policy) {
   };
   const anyway = Object.assign(button(t("Save anyway"), () => save(true)), { hidden: true });
   const remove = risky(t("Remove"), t("Remove {}?", settings.name), () => call("DELETE", of(`/agents/${id}`)).then(() => go({ id: null }, t("Removed."))));
-  root.append(panel("", edited, buttons(button(t("Save"), () => save(), "primary"), anyway, button(t("Back"), () => go({ id: null })), isNew ? "" : remove)),
-    isNew ? "" : await access(view, id, settings.name));
+  const [back, canEdit] = [button(t("Back"), () => go({ id: null })), can("members:write")];
+  root.append(panel("", edited, canEdit ? buttons(button(t("Save"), () => save(), "primary"), anyway, back, isNew ? "" : remove) : buttons(back)),
+    ...(isNew || !canEdit ? [] : [accountPanel(go, id, settings.name), await access(view, id, settings.name)]));
 }
 
 export const agents = {
@@ -90,7 +92,6 @@ export const agents = {
   doc: "administrators/routing.md#capacity",
   async show(view) {
     view.command(loading());
-    const { policy } = await get("/policy", {}, { quiet: true });
-    await (view.params.id ? showOne : showAll)(view, policy);
+    await (view.params.id ? showOne : showAll)(view, await readablePolicy());
   },
 };

@@ -1,15 +1,19 @@
-// How the office speaks with the cluster: as a supervisor with a token, or on the admin listener with an API key.
+// The console's API client. It sends a person's bearer token or, on the admin port, the operator's key.
 
 import { t } from "/web/office/words.js";
-import { renewal } from "/web/page.js";
+import { credential, has, renew } from "/web/session.js";
 
 export const isAdmin = location.pathname === "/admin";
+export const isOperator = document.body.classList.contains("operator");
+
+/** Returns whether the user has at least one of the permissions. */
+export const can = (...permissions) => isOperator || permissions.some((permission) => has(permission));
 
 export const session = {
   token: "",
   tenant: null, // of an administrator
   nodes: [location.origin], // the first is asked
-  refused: () => {}, // they have to sign in again
+  refused: () => {}, // (problem), when the credential may no longer be valid
   called: () => {}, // (method, path, body), for "the same by API"
 };
 
@@ -60,12 +64,12 @@ function passOver(node) {
 export async function call(method, path, body, { quiet, shown = body, ...more } = {}) {
   if (!quiet) session.called(method, path, shown);
   let { status, said } = await send(method, path, { body, ...more });
-  const renewed = said.code === "token_expired" && (await renewal(session.token).renew?.().catch(() => null));
-  if (renewed) {
-    session.token = renewed;
+  // The token has expired, or another tab has replaced its session.
+  if (["token_expired", "session_expired"].includes(said.code) && !isOperator && !credential.isEmbedded) {
+    await renew();
     ({ status, said } = await send(method, path, { body, ...more }));
   }
-  if (status === 401) session.refused(said.detail);
+  if (status === 401 || status === 403) session.refused(said);
   if (status >= 400) throw new Refusal(said.code ? said : { status, detail: `HTTP ${status}` });
   return said;
 }
@@ -91,13 +95,24 @@ export const clusterStatus = () => call("GET", "/v1/admin/cluster/status", undef
 
 /** Where customers and agents reach the node that an administrator speaks with. */
 export async function publicAddress() {
+  if (!isOperator) return location.origin;
   const { node, public_urls: all } = await clusterStatus();
   return all[node] ?? Object.values(all)[0];
 }
 
+/** Returns the routing policy, or an empty one if the user may not read it. */
+export async function readablePolicy() {
+  return can("settings:read") ? (await get("/policy", {}, { quiet: true })).policy : { queues: {}, calendars: {}, skills: {} };
+}
+
+async function namesWithoutReports() {
+  const [{ queues }, agents] = await Promise.all([readablePolicy(), isAdmin && can("members:read") ? every("/agents", "agents", { quiet: true }) : []]);
+  return { queues: Object.entries(queues).map(([id, { name }]) => ({ id, name })), agents: agents.map(({ id, settings: { name } }) => ({ id, name })), nodes: [] };
+}
+
 /** Names by id, in the order of the names: { queues, agents }. */
 export async function names() {
-  const { queues, agents, nodes } = await get("/reports/wallboard", {}, { quiet: true });
+  const { queues, agents, nodes } = await (can("reports:read") ? get("/reports/wallboard", {}, { quiet: true }) : namesWithoutReports());
   learnNodes(nodes);
   const byId = (all) => Object.fromEntries(all.sort(byName).map(({ id, name }) => [id, name]));
   return { queues: byId(queues), agents: byId(agents) };

@@ -1,12 +1,12 @@
 // One conversation, from wherever it is named: why it waits or went where it went, why not to another, and what can be done about it.
 
-import { call, get, isAdmin, names, of, session } from "/web/office/api.js";
+import { call, can, get, isAdmin, names, of, session } from "/web/office/api.js";
 import { button, buttons, list, popup, quiet, select, table, timeOf, trouble, when } from "/web/office/look.js";
 import { label, t } from "/web/office/words.js";
-import { signedIn } from "/web/page.js";
 import { element, make } from "/web/parts.js";
 import { called } from "/web/person.js";
 import { plain } from "/web/rich.js";
+import { credential, withCredential } from "/web/session.js";
 
 /** With more agents than this they are in a list. */
 const BUTTONS_MAX = 12;
@@ -18,7 +18,7 @@ export async function openConversation(id, known = []) {
   const path = `/conversations/${id}`;
   const [it, why, { queues, agents }] = await Promise.all([get(path), get(`${path}/explanation`), names()]);
   const waits = ["waiting", "offered"].includes(it.phase);
-  const act = (text, what, body) => button(text, () => call("POST", of(`${path}/${what}`), body).then(() => shown.close()));
+  const act = (text, what, body) => (can("conversations:manage") ? button(text, () => call("POST", of(`${path}/${what}`), body).then(() => shown.close())) : "");
 
   const answer = make("div", { id: "why-not", role: "status" });
   const whyNot = async (agent) => {
@@ -37,7 +37,8 @@ export async function openConversation(id, known = []) {
     transcript.replaceChildren(...entries.map((entry) => said(entry, { queues, agents })));
     transcript.hidden = false;
   };
-  const monitor = make("a", { href: `${session.nodes[0]}/workspace?monitor=${id}` }, t("Monitor at the desk"));
+  // The session cookie works only on the node that served this page.
+  const monitor = make("a", { href: `${credential.isEmbedded ? session.nodes[0] : ""}/workspace?monitor=${id}` }, t("Monitor at the desk"));
   const facts = [label(it.phase), agents[it.agent], queues[it.queue], it.channel, t("priority {}", it.priority), it.rule && t("rule “{}”", it.rule), when(it.started_at_ms)];
   const shown = popup(customerName(it), quiet(facts.filter(Boolean).join(" · ")),
     element("h3", "", waits ? t("Why do they wait?") : t("Why did it go so?")), Object.assign(list([...known, ...why.sentences]), { id: "why" }),
@@ -45,7 +46,7 @@ export async function openConversation(id, known = []) {
     buttons(
       waits ? act(t("Serve them next"), "override", { change: "expedite" }) : "",
       isAdmin ? "" : button(t("Read it"), read),
-      !isAdmin && it.phase === "assigned" ? signedIn(monitor, () => session.token) : ""),
+      !isAdmin && it.phase === "assigned" && can("conversations:manage") && can("conversations:handle") ? withCredential(monitor) : ""),
     transcript, element("code", "quiet", `kaiwa explain ${id}`));
 }
 

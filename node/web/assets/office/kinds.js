@@ -9,7 +9,7 @@
 //                       Its event `edit` puts `detail` into the form.
 //   below()             an element below its list
 
-import { call, get, of, publicAddress, randomBytes, session } from "/web/office/api.js";
+import { call, can, get, of, publicAddress, randomBytes, session } from "/web/office/api.js";
 import { BOT_KINDS } from "/web/office/bots.js";
 import { button, buttons, copyable, panel, plain, quiet, table, tabs, tiles, when } from "/web/office/look.js";
 import { label, language, t } from "/web/office/words.js";
@@ -102,7 +102,7 @@ const sending = (what) => async (name) => {
     if (!now) return made.replaceChildren(made.firstChild, quiet(t("Nothing yet.")));
     const again = button(t("Send again"), () => call("POST", of(`${path}/replay`), {}).then(look));
     return made.replaceChildren(made.firstChild,
-      buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), now.dead_lettered || now.state === "stopped" ? again : ""),
+      buttons(element("strong", isTrouble(now) || "", [label(now.state), now.answer].filter(Boolean).join(": ")), button(t("Refresh"), look), (now.dead_lettered || now.state === "stopped") && can("settings:write") ? again : ""),
       ...(now.warnings ?? []).map(({ message }) => element("p", "banner", message.replaceAll("`", ""))),
       tiles(["lag", "dead_lettered", "dropped"], now), ...(what === "webhooks" ? await deliveries(path, now.read) : []));
   };

@@ -4,20 +4,23 @@
 // { root, params, signal, go(params, done?), command(text), edited(), tenantMade() }.
 
 import { agents } from "/web/office/agents.js";
-import { byName, call, description, isAdmin, session } from "/web/office/api.js";
+import { byName, call, can, description, isAdmin, isOperator, session } from "/web/office/api.js";
+import { apiKeys } from "/web/office/api-keys.js";
 import { board } from "/web/office/board.js";
 import { compare } from "/web/office/compare.js";
 import { day } from "/web/office/day.js";
 import { resourcePages } from "/web/office/resources.js";
 import { feedback } from "/web/office/feedback.js";
 import { guide } from "/web/office/guide.js";
+import { invitations } from "/web/office/invitations.js";
 import { button, buttons, copyable, popup, quiet, select, trouble } from "/web/office/look.js";
 import { draft, hours, policy, queues, review, rules, skills } from "/web/office/policy.js";
 import { reports } from "/web/office/reports.js";
 import { audit, keys, roles } from "/web/office/security.js";
 import { label, language, t } from "/web/office/words.js";
-import { $, ask, credentials, signedIn } from "/web/page.js";
+import { $, ask, credentials } from "/web/page.js";
 import { element, make } from "/web/parts.js";
+import { authenticate, canOpen, credential, signOut, verify, withCredential } from "/web/session.js";
 
 const CALLS_KEPT = 12;
 const BODY_SHOWN_MAX = 4000;
@@ -32,7 +35,6 @@ const [nav, main] = [make("nav"), make("main")];
 const menu = button(t("Menu"), () => (menu.ariaExpanded = String(menu.ariaExpanded !== "true")), "menu");
 const done = make("p", { id: "done", role: "status" });
 const unsaved = make("div", { id: "unsaved", className: "buttons", hidden: true }, element("strong", "", t("The policy has changes that are not saved.")),
-  isAdmin ? button(t("Review and save"), () => review(() => go({}, t("Saved."))), "primary") : "",
   button(t("Discard"), () => {
     draft.discard();
     go({ id: null });
@@ -44,7 +46,7 @@ const paramsOf = (search) => Object.fromEntries(new URLSearchParams(search));
 /** `said`: what has been done. */
 function go(changes, said, from = paramsOf(location.search)) {
   if (isEdited && !said && !confirm(t("Leave without saving?"))) return undefined;
-  const params = Object.entries({ ...from, ...(isAdmin ? { tenant: session.tenant } : {}), ...changes }).filter(([, value]) => value != null);
+  const params = Object.entries({ ...from, ...(isOperator ? { tenant: session.tenant } : {}), ...changes }).filter(([, value]) => value != null);
   const search = `?${new URLSearchParams(params)}`;
   if (search !== location.search) history.pushState(null, "", search);
   return show(said);
@@ -54,12 +56,12 @@ function asCommand(method, path, body) {
   const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
   const json = JSON.stringify(body);
   const sent = json ? ` \\\n  --json ${json.length > BODY_SHOWN_MAX ? "@body.json" : quoted(json)}` : "";
-  return `curl ${method === "GET" ? "" : `-X ${method} `}-H "Authorization: Bearer $${isAdmin ? "KAIWA_ADMIN_KEY" : "TOKEN"}" ${quoted(session.nodes[0] + path)}${sent}`;
+  return `curl ${method === "GET" ? "" : `-X ${method} `}-H "Authorization: Bearer $${isOperator ? "KAIWA_ADMIN_KEY" : "TOKEN"}" ${quoted(session.nodes[0] + path)}${sent}`;
 }
 
 function sameByCommand(command) {
   popup(t("By command or API"),
-    ...(command ? [element("h3", "", t("In a terminal, with a key of the admin API")), copyable(command)] : []),
+    ...(command && (isOperator || !isAdmin) ? [element("h3", "", t("In a terminal, with a key of the admin API")), copyable(command)] : []),
     element("h3", "", t("What this page has called, the last first")), ...[...calls].reverse().map(copyable),
     make("a", { href: "/openapi.json", target: "_blank" }, t("The description of the API")));
 }
@@ -80,14 +82,21 @@ function showNav() {
   const link = ([name, { title }]) => make("a", { href: `?page=${name}`, ariaCurrent: name === current.name ? "page" : null }, title);
   const other = (tenant) => (!draft.isChanged() || confirm(t("Leave without saving?"))) && go({ page: current.name, tenant }, undefined, {});
   const whose = select("tenant", tenants.map(({ id, name }) => [id, name]), session.tenant, (tenant) => other(tenant) || showNav());
-  const leave = () => {
+  const forgetKey = () => {
     sessionStorage.clear();
     location.reload();
   };
+  const leave = isOperator ? forgetKey : () => signOut().catch(() => Promise.reject(new Error(t("You are still signed in, because the server did not respond. Try again."))));
   nav.replaceChildren(
     tenants.length ? Object.assign(whose, { ariaLabel: t("Tenant") }) : "",
     ...(session.tenant ? groups : []).flatMap(([title, pages]) => [element("h2", "", title), ...Object.entries(pages).map(link)]),
-    make("hr"), isAdmin ? link(["guide", guide]) : signedIn(make("a", { href: "/workspace" }, t("Desk")), () => session.token), button(t("Sign out"), leave, "link"));
+    make("hr"), ...(isOperator ? [link(["guide", guide])] : otherApplications()), button(t("Sign out"), leave, "link"));
+}
+
+function otherApplications() {
+  const applications = [["/workspace", t("Desk")], ["/admin", t("Administration")]].filter(([path]) => path !== location.pathname && canOpen(path));
+  const link = ([href, title]) => withCredential(make("a", { href }, title));
+  return credential.isEmbedded ? applications.filter(([path]) => path !== "/admin").map(link) : [...applications, ["/account", t("Account")]].map(link);
 }
 
 async function findTenants() {
@@ -97,13 +106,13 @@ async function findTenants() {
 
 async function show(said = "") {
   const params = paramsOf(location.search);
-  if (isAdmin) {
+  if (isOperator) {
     const tenant = (tenants.find(({ id }) => id === params.tenant) ?? tenants[0])?.id;
     if (tenant !== session.tenant) draft.discard();
     session.tenant = tenant;
   }
-  const pages = Object.assign(isAdmin ? { guide } : {}, ...groups.map(([, some]) => some));
-  const name = !session.tenant ? "guide" : Object.hasOwn(pages, params.page) ? params.page : "board";
+  const pages = Object.assign(isOperator ? { guide } : {}, ...groups.map(([, some]) => some));
+  const name = !session.tenant ? "guide" : Object.hasOwn(pages, params.page) ? params.page : Object.keys(groups[0][1])[0];
   const [page, isAnother] = [pages[name], name !== current.name];
   current.over.abort();
   current = { name, over: new AbortController() };
@@ -131,11 +140,29 @@ async function show(said = "") {
   setTimeout(() => signal.aborted || (done.textContent = ""), 8000);
 }
 
-function refused(why) {
+function refused({ status, detail }) {
+  if (!isOperator) return verify();
+  if (status === 403) return undefined;
   current.over.abort();
   for (const open of document.querySelectorAll("dialog")) open.close();
-  ask(why, begin);
+  return ask(detail, begin);
 }
+
+/** Returns the groups of pages that the user's permissions allow. */
+async function allowedGroups() {
+  const given = (isAllowed, pages) => (isAllowed ? pages : {});
+  const all = [[t("Supervise"), given(can("reports:read"), { board, reports, day, feedback, ...given(can("settings:read"), { compare }) })]];
+  if (isAdmin) {
+    all.push(
+      [t("People"), { ...given(can("members:read"), { agents }), ...given(can("members:write"), { invitations }) }],
+      [t("Routing"), given(can("settings:read"), { queues, skills, rules, hours, policy })],
+      [t("Platform"), await resourcePages()],
+      [t("Security"), { ...given(can("security:write"), { "api-keys": apiKeys, keys }), ...given(can("members:read", "security:write"), { roles }), ...given(can("audit:read"), { audit }) }]);
+  }
+  return all.filter(([, pages]) => Object.keys(pages).length);
+}
+
+const showTrouble = (error) => Object.assign($("page"), { hidden: false }).replaceChildren(trouble(error));
 
 async function begin({ token }) {
   const called = (...call) => {
@@ -144,22 +171,16 @@ async function begin({ token }) {
     calls = new Set([...calls, command].slice(-CALLS_KEPT));
   };
   Object.assign(session, { token, refused, called });
-  groups = [[t("Supervise"), { board, reports, day, feedback, compare }]];
   try {
-    if (isAdmin) {
-      await findTenants();
-      groups.push([t("Routing"), { queues, agents, skills, rules, hours, policy }], [t("Platform"), await resourcePages()], [t("Security"), { keys, roles, audit }]);
-    } else {
-      const me = await call("GET", "/v1/me", undefined, { quiet: true });
-      if (me.role !== "supervisor") return refused(t("This is for supervisors."));
-      session.tenant = me.tenant;
-    }
+    if (isOperator) await findTenants();
+    groups = await allowedGroups();
   } catch (error) {
-    // A screen on a wall has nobody to sign it in again.
-    if (error.status < 500) return refused(error.message);
-    Object.assign($("page"), { hidden: false }).replaceChildren(trouble(error));
+    if (isOperator && error.status < 500) return refused({ detail: error.message });
+    // A screen on a wall has nobody to reload it.
+    showTrouble(error);
     return setTimeout(() => begin(session), 2000);
   }
+  if (isAdmin && can("settings:write")) unsaved.firstChild.after(button(t("Review and save"), () => review(() => go({}, t("Saved."))), "primary"));
   $("page").replaceChildren(make("aside", {}, element("strong", "", "kaiwa"), menu, nav), main, unsaved, done);
   $("page").hidden = false;
   addEventListener("popstate", () => show());
@@ -175,7 +196,14 @@ addEventListener("click", (event) => {
 addEventListener("beforeunload", (event) => isAdmin && (isEdited || draft.isChanged()) && event.preventDefault());
 
 document.documentElement.lang = language;
-$("login-what").textContent = isAdmin ? t("A key of the admin API") : t("A supervisor's token");
-$("login-go").textContent = t("Sign in");
-$("login-company").firstChild.textContent = t("Sign in with your company's account");
-credentials(begin);
+if (isOperator) {
+  $("login-what").textContent = t("A key of the admin API");
+  $("login-go").textContent = t("Sign in");
+  credentials(begin);
+} else {
+  credential.onToken = (token) => (session.token = token);
+  authenticate({ onFailure: () => showTrouble(new Error(t("No server answers."))) }).then(({ token, person }) => {
+    session.tenant = person.tenant;
+    return begin({ token });
+  });
+}

@@ -1,6 +1,6 @@
 // Queues, skills, rules and hours are one policy. Their pages change one draft, which is checked and compared before it is saved, all at once.
 
-import { byName, call, every, get, names, newId, of, session } from "/web/office/api.js";
+import { byName, call, can, every, get, names, newId, of, session } from "/web/office/api.js";
 import { duration, form } from "/web/office/form.js";
 import { calendarView, officeHours } from "/web/office/hours.js";
 import { button, buttons, list, panel, plain, popup, quiet, sideBySide, table, trouble, when } from "/web/office/look.js";
@@ -104,7 +104,7 @@ const partsPage = ({ part, prefix, schema, first, fresh, columns, beside }) => a
   const all = policy[part];
   if (!id) {
     const rows = table([plain("name", (one) => go({ id: one.id })), ...(await columns(policy))], named(all));
-    return root.append(panel("", buttons(button(t("New"), () => go({ id: newId(prefix) }), "primary")), rows));
+    return root.append(panel("", can("settings:write") ? buttons(button(t("New"), () => go({ id: newId(prefix) }), "primary")) : "", rows));
   }
   const [set, side] = [draft.sets(all, id), make("div")];
   const remove = () => {
@@ -117,7 +117,7 @@ const partsPage = ({ part, prefix, schema, first, fresh, columns, beside }) => a
       other?.show(now);
     };
     other?.show(value);
-    side.replaceChildren(panel("", await form(schema, value, changed, { first, known }), buttons(button(t("Back"), () => (!all[id] || draft.isValid()) && go({ id: null })), button(t("Remove"), remove))));
+    side.replaceChildren(panel("", await form(schema, value, changed, { first, known }), buttons(button(t("Back"), () => (!all[id] || draft.isValid()) && go({ id: null })), can("settings:write") ? button(t("Remove"), remove) : "")));
   };
   const other = beside?.((now) => {
     set(now);
@@ -138,7 +138,7 @@ export const queues = {
     first: FIRST.queue,
     fresh: () => ({ name: "" }),
     async columns({ calendars }) {
-      const agents = await every("/agents", "agents", { quiet: true });
+      const agents = can("members:read") ? await every("/agents", "agents", { quiet: true }) : [];
       return [
         { name: "agents", text: ({ id }) => agents.filter(({ settings }) => settings.queues.includes(id) || settings.memberships?.[id]).length },
         { name: "calendar", text: ({ calendar }) => calendars[calendar]?.name ?? t("Always open") },

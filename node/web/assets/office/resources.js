@@ -1,7 +1,7 @@
 // A page for each kind of resource that the API describes: its list, a form, its versions. What a kind has beyond that is in `kinds.js`.
 
 import { loading } from "/web/office/agents.js";
-import { call, description, every, get, names, of } from "/web/office/api.js";
+import { call, can, description, every, get, names, of, readablePolicy } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
 import { KINDS } from "/web/office/kinds.js";
 import { button, buttons, panel, plain, risky, sideBySide, table, when } from "/web/office/look.js";
@@ -11,15 +11,35 @@ import { make } from "/web/parts.js";
 
 const QUIET = { quiet: true };
 
+/** The permission that changes each kind, unless it is `settings:write`. */
+const WRITE_PERMISSIONS = {
+  article: "content:write",
+  blocklist: "blocklist:write",
+  canned_response: "content:write",
+  disposition: "content:write",
+  retention_rule: "data:erase",
+  role: "members:write",
+  tag: "content:write",
+  team: "members:write",
+};
+
+const canWrite = (kind) => can(WRITE_PERMISSIONS[kind] ?? "settings:write");
+
+function canRead(kind) {
+  const write = WRITE_PERMISSIONS[kind];
+  if (write === "members:write") return can("members:read");
+  return write === "blocklist:write" ? can(write) : can("settings:read", write ?? "settings:read");
+}
+
 async function showAll({ root, go }, kind, { columns, below }) {
   const all = await every(`/resources/${kind}`, "resources");
-  root.append(panel("", buttons(button(t("New"), () => go({ id: "" }), "primary")),
+  root.append(panel("", canWrite(kind) ? buttons(button(t("New"), () => go({ id: "" }), "primary")) : "",
     table([plain("name", ({ name }) => go({ id: name })), ...((await columns?.()) ?? []), { name: "at_ms", text: ({ at_ms }) => when(at_ms) }, plain("by")], all)), below?.() ?? "");
 }
 
 async function choices(naming = {}) {
   const ofKind = async ([field, kind]) => [field, (await every(`/resources/${kind}`, "resources", QUIET)).map(({ name }) => [name, name])];
-  const [{ policy }, { agents }, ...resources] = await Promise.all([get("/policy", {}, QUIET), names(), ...Object.entries(naming).map(ofKind)]);
+  const [policy, { agents }, ...resources] = await Promise.all([readablePolicy(), names(), ...Object.entries(naming).map(ofKind)]);
   return { ...choicesOf(policy, agents), ...Object.fromEntries(resources) };
 }
 
@@ -50,7 +70,7 @@ async function showOne(view, kind, { schema, first, naming, fresh, beside, isSec
   const remove = risky(t("Remove"), t("Remove {}?", id), () => call("DELETE", of(pathOf(id)), undefined, { headers }).then(() => go({ id: null }, t("Removed."))));
   await draw(id ? saved.resource : await fresh?.());
   const main = panel("", make("label", { className: "name" }, t("Name"), name), edited,
-    buttons(button(t("Save"), save, "primary"), button(t("Back"), () => go({ id: null })), id ? remove : ""));
+    buttons(canWrite(kind) ? button(t("Save"), save, "primary") : "", button(t("Back"), () => go({ id: null })), id && canWrite(kind) ? remove : ""));
   root.append(sideBySide(main, other ?? ""));
   if (versions.length > 1 && !isSecret) {
     const takeBack = ({ resource }) => draw(resource).then(() => name.focus());
@@ -63,7 +83,7 @@ export async function resourcePages() {
   const { paths, components } = await description();
   const pages = Object.entries(paths).flatMap(([path, { put }]) => {
     const [, kind] = /\/resources\/(\w+)\/\{name\}$/.exec(path) ?? [];
-    if (!kind || !put) return [];
+    if (!kind || !put || !canRead(kind)) return [];
     const schema = put.requestBody.content["application/json"].schema.$ref.split("/").pop();
     const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "administrators/canned-responses.md", schema, ...KINDS[kind] };
     const show = (view) => {

@@ -1,7 +1,7 @@
 // Who gets in, as what, and what they did.
 
 import { loading } from "/web/office/agents.js";
-import { call, every, get, hex, names, of, publicAddress, randomBytes, session } from "/web/office/api.js";
+import { call, can, every, get, hex, names, of, publicAddress, randomBytes, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
 import { button, buttons, copyable, panel, plain, popup, quiet, risky, sideBySide, table, when } from "/web/office/look.js";
 import { label, t } from "/web/office/words.js";
@@ -35,16 +35,24 @@ export const keys = {
   show: showKeys,
 };
 
-async function showRoles(view) {
-  const { root, go, command } = view;
-  command(loading());
-  const none = (error) => (error.status === 404 ? undefined : Promise.reject(error));
-  const [{ roles }, agents, login, address] = await Promise.all([get("/roles"), every("/agents", "agents"), get("/login").catch(none), publicAddress()]);
+async function rolesPanel() {
+  const [{ roles }, agents] = await Promise.all([get("/roles"), every("/agents", "agents")]);
   const rows = roles.map(({ name, built_in, permissions }) => ({
     role: built_in ? label(name) : name,
     rights: permissions.join(", "),
     who: t("{} agents", agents.filter(({ settings }) => settings.role === name).length),
   }));
+  return panel(t("Roles"), table(["role", "rights", "who"].map((name) => plain(name)), rows),
+    can("members:write") ? make("a", { href: "?page=agents" }, t("Make somebody a supervisor")) : "");
+}
+
+async function showRoles(view) {
+  const { root, go, command } = view;
+  command(loading());
+  if (can("members:read")) root.append(await rolesPanel());
+  if (!can("security:write")) return;
+  const none = (error) => (error.status === 404 ? undefined : Promise.reject(error));
+  const [login, address] = await Promise.all([get("/login").catch(none), publicAddress()]);
   const edited = await form("Login", login, view.edited);
   const save = async () => {
     const hidden = (secret) => secret && "…";
@@ -54,7 +62,7 @@ async function showRoles(view) {
     go({}, t("Saved."));
   };
   const end = risky(t("Remove"), t("Sign out everybody who came by this login?"), () => call("DELETE", of("/login")).then(() => go({}, t("Removed."))));
-  root.append(panel(t("Roles"), table(["role", "rights", "who"].map((name) => plain(name)), rows), make("a", { href: "?page=agents" }, t("Make somebody a supervisor"))),
+  root.append(
     panel(t("Your company's login (OpenID Connect)"),
       ...(login ? [copyable(`${address}/v1/login?workspace=${session.tenant}`), make("p", { className: "banner" }, t("Secrets are never shown. Enter them again before you save, or they are removed."))] : []),
       quiet(t("Register this redirect URI with your identity provider:")), copyable(`${address}/v1/login/callback`),

@@ -1,0 +1,80 @@
+// Invitations, and the recovery of other people's accounts.
+
+import { call, can, every, get, of } from "/web/office/api.js";
+import { button, buttons, copyable, panel, plain, popup, quiet, risky, select, table, when } from "/web/office/look.js";
+import { label, t } from "/web/office/words.js";
+import { element, make } from "/web/parts.js";
+
+function showLink(title, { url, expires_at_ms, emailed, email_error }) {
+  popup(title,
+    email_error ? element("p", "banner", t("The email was not sent: {}", email_error)) : "",
+    element("p", "", emailed ? t("The link was sent by email. You can also copy it.") : t("Copy this link and send it to the person.")),
+    copyable(url), quiet(t("It works once, until {}. Anyone who has it can set the password.", when(expires_at_ms))));
+}
+
+/** Opens a dialog with a form, and sends the invitation that `body(values)` returns. */
+function askAndInvite(go, fields, body) {
+  const email = make("input", { name: "email", inputMode: "email", required: true, autocomplete: "off", spellcheck: false });
+  const form = make("form", { className: "stack", onsubmit: (event) => event.preventDefault() }, make("label", {}, t("Email"), email), ...fields);
+  const submit = async () => {
+    if (!form.reportValidity()) return;
+    const link = await call("POST", of("/invitations"), { email: email.value, ...body(new FormData(form)) });
+    await go({}, t("Saved."));
+    showLink(t("Invitation link"), link);
+  };
+  form.append(buttons(Object.assign(button(t("Invite"), submit, "primary"), { type: "submit" })));
+  popup(t("Invite a person"), form);
+  email.focus();
+}
+
+async function invite(go) {
+  const [{ roles }, teams] = can("members:read") ? await Promise.all([get("/roles"), every("/resources/team", "resources")]) : [{ roles: [] }, []];
+  const grantable = roles.filter(({ permissions }) => permissions.every((permission) => can(permission)));
+  const role = select("role", grantable.map(({ name, built_in }) => [name, built_in ? label(name) : name]), "agent", () => {});
+  const team = ({ name }) => make("label", {}, make("input", { type: "checkbox", name: "teams", value: name }), name);
+  askAndInvite(go, [
+    make("label", {}, t("Name"), make("input", { name: "name", required: true, maxLength: 64, autocomplete: "off" })),
+    grantable.length ? make("label", {}, t("Role"), Object.assign(role, { required: true })) : "",
+    teams.length ? make("fieldset", { className: "choices" }, element("legend", "", t("Teams")), ...teams.map(team)) : "",
+    quiet(t("To offer conversations to this person, add them to a queue under Agents.")),
+  ], (values) => ({ name: values.get("name"), role: values.get("role"), teams: values.getAll("teams") }));
+}
+
+/** Returns the panel with which an administrator manages how an agent signs in. */
+export function accountPanel(go, agent, name) {
+  const noAccount = (error) => Promise.reject(error.code === "unknown_account" ? new Error(t("This person has no password yet. Invite them instead.")) : error);
+  const remove = (path) => () => call("DELETE", of(`/agents/${agent}/${path}`)).then(() => go({}, t("Saved.")), noAccount);
+  return panel(t("Account"), buttons(
+    button(t("Invite"), () => askAndInvite(go, [], () => ({ agent }))),
+    button(t("Create a password reset link"), () => call("POST", of(`/agents/${agent}/password-reset`), {}).then((link) => showLink(t("Password reset link"), link), noAccount)),
+    risky(t("Reset two-factor authentication"), t("Remove the authenticator app, recovery codes and passkeys of {}?", name), remove("second-factors")),
+    risky(t("End all sessions"), t("Sign {} out on all devices?", name), remove("sessions"))));
+}
+
+async function show({ root, go }) {
+  const pending = can("members:read") ? (await get("/invitations")).invitations : [];
+  const ask = (question, hint, action, work) => popup(question, quiet(hint), buttons(button(action, work, "primary")));
+  const resend = ({ agent, name }) => ask(t("Invite {} again?", name), t("The previous link stops working."), t("Resend"), async () => {
+    const link = await call("POST", of(`/invitations/${agent}/resend`), {});
+    await go({}, t("Saved."));
+    showLink(t("Invitation link"), link);
+  });
+  const revoke = ({ agent, name }) => ask(t("Revoke the invitation of {}?", name), t("The link stops working. The person stays in the list of agents."), t("Revoke"),
+    () => call("DELETE", of(`/invitations/${agent}`)).then(() => go({}, t("Revoked."))));
+  const columns = [
+    plain("name"),
+    plain("email"),
+    { name: "role", text: ({ role }) => label(role) },
+    { name: "expires_at_ms", title: t("Expires"), text: ({ expires_at_ms }) => when(expires_at_ms), mark: ({ expires_at_ms }) => expires_at_ms <= Date.now() && "late" },
+    { name: "resend", text: () => t("Resend"), open: resend },
+    { name: "revoke", text: () => t("Revoke"), open: revoke },
+  ];
+  root.append(panel("", buttons(button(t("Invite a person"), () => invite(go), "primary")), table(columns, pending, { empty: t("No pending invitations.") })));
+}
+
+export const invitations = {
+  title: t("Invitations"),
+  about: t("People join with a link, by email or copied by you. Invitations stay here until they are accepted."),
+  doc: "administrators/accounts.md",
+  show,
+};

@@ -131,8 +131,10 @@ async fn redacting_a_file_deletes_it_and_is_audited() {
     let path = format!("/v1/conversations/{}", rig.waiting_conversation().await);
     let file = upload(&rig, &path).await;
     let seq = rig.get(&path, &supervisor()).await.ok()["last_seq"].as_u64().unwrap();
-    let refused = rig.post(&format!("{path}/entries/{seq}/redact"), &agent("aiko"), json!({}));
-    assert_eq!(refused.await.status, 403);
+    let refused = rig
+        .post(&format!("{path}/entries/{seq}/redact"), &agent("aiko"), json!({}))
+        .await;
+    assert_eq!(refused.status, 403);
     redact(&rig, &path, seq, json!({})).await.ok();
     assert_eq!(rig.get(&file, &supervisor()).await.problem(), (404, "unknown_file"));
     let all = everything(&rig, &path).await;

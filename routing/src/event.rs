@@ -576,7 +576,7 @@ impl EntryKind {
 }
 
 /// How an offer or an invitation to an agent ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OfferOutcome {
     /// The agent accepted the offer.

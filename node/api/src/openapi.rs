@@ -1,6 +1,7 @@
 //! Generates the OpenAPI document from the route definitions.
 
 mod exact;
+mod messages;
 
 use std::sync::{Arc, OnceLock};
 
@@ -112,7 +113,8 @@ impl OpenApiSpec {
 
     fn built(&self) -> &(Value, Bytes) {
         self.document.get_or_init(|| {
-            let document = exact::refine(admin::resources::per_kind(json!(build(&self.features, self.port))));
+            let routes = admin::resources::per_kind(json!(build(&self.features, self.port)));
+            let document = exact::refine(messages::describe(routes));
             let json = document.to_string().into();
             (document, json)
         })

@@ -1,14 +1,17 @@
 //! Converts a tenant's stored event feed to the CloudEvents and pagination cursors that the API exposes.
 
+mod payload;
+
 use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
 use routing::feed::FeedItem;
 use routing::ids::{CustomerId, TenantId};
 use runtime::clock::written;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use utoipa::ToSchema;
 
+pub use self::payload::EventPayload;
 use crate::query::FeedRecord;
 
 /// An event in a tenant's feed, in the CloudEvents 1.0 JSON format.
@@ -31,7 +34,7 @@ pub struct FeedEvent {
     pub time: String,
     /// The media type of `data`. Always `application/json`.
     pub datacontenttype: &'static str,
-    /// The payload, which depends on `type`. For a transcript entry, it is the entry as staff see it.
+    /// The payload, which depends on `type`. The document's `webhooks` have a schema for each type.
     pub data: Value,
 }
 
@@ -73,56 +76,50 @@ impl Feed {
 
     /// Converts a stored feed record to its public CloudEvent.
     pub fn event(&self, record: FeedRecord) -> FeedEvent {
-        let (kind, subject, data) = match record.item {
+        let entry = record
+            .entry
+            .as_ref()
+            .and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff));
+        let (subject, payload) = match record.item {
             FeedItem::Started {
                 conversation,
                 customer,
                 channel,
-            } => (
-                "conversation.started".to_owned(),
-                conversation.to_string(),
-                json!({ "conversation": conversation, "customer": unless_erased(&customer), "channel": channel }),
-            ),
+            } => {
+                let customer = unless_erased(customer);
+                (
+                    conversation.to_string(),
+                    EventPayload::ConversationStarted {
+                        conversation,
+                        customer,
+                        channel,
+                    },
+                )
+            }
             FeedItem::Erased { conversation } => (
-                "conversation.erased".to_owned(),
                 conversation.to_string(),
-                json!({ "conversation": conversation }),
+                EventPayload::ConversationErased { conversation },
             ),
-            FeedItem::Entry { conversation, .. } => {
-                let shown = record
-                    .entry
-                    .as_ref()
-                    .and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff));
-                let data = json!(shown);
-                let kind = data["content"]["kind"].as_str().unwrap_or("entry");
-                (format!("conversation.{kind}"), conversation.to_string(), data)
+            FeedItem::Entry { conversation, .. } => (conversation.to_string(), EventPayload::Entry(entry)),
+            FeedItem::Redacted { conversation, .. } => (conversation.to_string(), EventPayload::EntryRedacted(entry)),
+            FeedItem::Presence { agent, presence } => {
+                (agent.to_string(), EventPayload::AgentPresence { agent, presence })
             }
-            FeedItem::Redacted { conversation, .. } => {
-                let entry = record.entry.as_ref();
-                let data = json!(entry.and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff)));
-                ("conversation.redacted".to_owned(), conversation.to_string(), data)
+            FeedItem::Resource { resource, version } => {
+                let (kind, name) = (resource.kind, resource.name);
+                (
+                    format!("{kind}/{name}"),
+                    EventPayload::ResourceChanged { kind, name, version },
+                )
             }
-            FeedItem::Presence { agent, presence } => (
-                "agent.presence".to_owned(),
-                agent.to_string(),
-                json!({ "agent": agent, "presence": presence }),
-            ),
-            FeedItem::Resource { resource, version } => (
-                "resource.changed".to_owned(),
-                format!("{}/{}", resource.kind, resource.name),
-                json!({ "kind": resource.kind, "name": resource.name, "version": version }),
-            ),
-            FeedItem::Policy { version } => (
-                "policy.changed".to_owned(),
-                "policy".to_owned(),
-                json!({ "version": version }),
-            ),
-            FeedItem::Customer { customer } => (
-                "customer.changed".to_owned(),
-                customer.0.clone(),
-                json!({ "customer": unless_erased(&customer) }),
-            ),
+            FeedItem::Policy { version } => ("policy".to_owned(), EventPayload::PolicyChanged { version }),
+            FeedItem::Customer { customer } => {
+                let subject = customer.0.clone();
+                let customer = unless_erased(customer);
+                (subject, EventPayload::CustomerChanged { customer })
+            }
         };
+        let (kind, data) = payload.to_parts();
         FeedEvent {
             specversion: "1.0",
             id: self.cursor(record.number),
@@ -136,8 +133,8 @@ impl Feed {
     }
 }
 
-fn unless_erased(customer: &CustomerId) -> Option<&str> {
-    Some(customer.0.as_str()).filter(|customer| !customer.is_empty())
+fn unless_erased(customer: CustomerId) -> Option<String> {
+    Some(customer.0).filter(|customer| !customer.is_empty())
 }
 
 /// Returns whether the event type `kind` matches the filter `types`. An empty filter matches everything, and a prefix

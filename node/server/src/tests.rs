@@ -16,6 +16,7 @@ mod feature_state;
 mod feed;
 mod lifecycle;
 mod mentions;
+mod message_schemas;
 mod openapi;
 mod participants;
 mod permissions;

@@ -18,7 +18,7 @@ const ID_PARAMETERS: [(&str, &str); 6] = [
     ("file", "FileId"),
 ];
 
-fn reference(name: &str) -> Value {
+pub(super) fn reference(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 
@@ -132,9 +132,12 @@ fn variant_name(form: &Value) -> Option<String> {
     tag_of(form).map(|(_, word)| word).or_else(first).map(str::to_owned)
 }
 
-fn pascal_case(word: &str) -> String {
+pub(super) fn pascal_case(word: &str) -> String {
     let capital = |part: &str| part[..1].to_uppercase() + &part[1..];
-    word.split('_').filter(|part| !part.is_empty()).map(capital).collect()
+    word.split(['_', '.'])
+        .filter(|part| !part.is_empty())
+        .map(capital)
+        .collect()
 }
 
 /// Returns the names of the schemas that request bodies use, directly or indirectly.

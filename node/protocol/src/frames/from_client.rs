@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::VERSION;
-use crate::attribute::{Attribute, without_nulls};
+use crate::attribute::{Attribute, AttributeOrNull, without_nulls};
 use crate::conversation::{ScheduledFor, Text};
 
 /// A frame from a client, together with the ID that correlates it with its response.
@@ -47,7 +47,7 @@ pub struct BadFrame {
 
 /// A WebSocket message from a client to a node. Frames with a `number` field are commands, which run only once even if
 /// they are resent.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientFrame {
     /// Authenticates the client and resumes its subscriptions. This must be the first frame on a connection.
@@ -76,6 +76,7 @@ pub enum ClientFrame {
         channel: Channel,
         /// Custom key-value data for routing rules and agents. `null` values are ignored.
         #[serde(default, deserialize_with = "without_nulls")]
+        #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
         attributes: BTreeMap<String, Attribute>,
         /// The customer's first message, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -404,8 +405,8 @@ pub enum ClientFrame {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<String>,
     },
-    /// Requests a page of the queues and agents to which a conversation can be transferred. The response is
-    /// [`super::ServerFrame::Targets`].
+    /// Requests a page of the queues and agents to which a conversation can be transferred. The response is a
+    /// `targets` frame.
     Targets(TargetFilter),
     /// Checks that the connection is alive. The node responds with `pong`.
     Ping {},
@@ -418,7 +419,7 @@ pub enum ClientFrame {
 }
 
 /// The last sequence numbers that a client received before it reconnected. The node sends everything after them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
     /// The sequence number of the last transcript entry that the client received, by conversation.
@@ -469,7 +470,7 @@ pub enum RequestedPresence {
 }
 
 /// The filter and paging options for listing the queues and agents to which a conversation can be transferred.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TargetFilter {
     /// A case-insensitive substring of the target's name, or its exact ID. An empty string matches all targets.
@@ -481,13 +482,13 @@ pub struct TargetFilter {
     /// The `next` value of the previous page, or `None` for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<TargetId>,
-    /// The page size, from 1 to [`crate::limits::PAGE_MAX`]. Defaults to the maximum.
+    /// The page size, from 1 to 500. Defaults to the maximum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }
 
 /// The ID of a transfer target, which is a queue or an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum TargetId {
     /// The ID of a queue.

@@ -7,11 +7,12 @@ use routing::event::{OfferOutcome, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::{Conversation, Party, TargetId, TranscriptEntry, VERSION, Waiting};
 
 /// A frame that a node sends to a client.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ServerFrame {
     /// The response to a successful `hello`.
@@ -273,7 +274,7 @@ pub enum ServerFrame {
 }
 
 /// A node's response to a successful `hello`, which completes the WebSocket handshake.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Welcome {
     /// The ID of the node that accepted the connection.
     pub node: u64,
@@ -300,7 +301,7 @@ pub struct Welcome {
 }
 
 /// The acknowledgment that a command was applied and is durably stored on a quorum of nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ack {
     /// The `id` of the client frame that is acknowledged.
     pub id: u64,
@@ -321,7 +322,7 @@ pub struct Ack {
 }
 
 /// An error response to a client's frame. The frame had no effect, unless the code is `outcome_unknown`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ErrorFrame {
     /// The `id` of the client frame that failed, if it could be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -337,7 +338,7 @@ pub struct ErrorFrame {
 }
 
 /// A page of the queues and agents to which a conversation can be transferred.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Targets {
     /// The search string from the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -352,7 +353,7 @@ pub struct Targets {
 }
 
 /// A queue to which a conversation can be transferred.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct QueueTarget {
     /// The ID to use as the destination of a transfer.
     pub queue: QueueId,
@@ -367,7 +368,7 @@ pub struct QueueTarget {
 }
 
 /// An agent to whom a conversation can be transferred.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AgentTarget {
     /// The ID to use in a transfer or an invitation.
     pub agent: AgentId,

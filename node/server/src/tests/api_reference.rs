@@ -204,6 +204,35 @@ fn operation_section(method: &str, path: &str, operation: &Value) -> String {
     ])
 }
 
+/// Lists the WebSocket frames and the event types, with links to their schemas.
+fn message_sections(document: &Value) -> Vec<String> {
+    let client = members(&document["x-frames"]["client"]).map(|(kind, frame)| {
+        let permission = text(&frame["x-permission"]);
+        [
+            format!("`{kind}`"),
+            type_of(&frame["schema"]),
+            format!("`{permission}`"),
+        ]
+    });
+    let server =
+        members(&document["x-frames"]["server"]).map(|(kind, frame)| [format!("`{kind}`"), type_of(&frame["schema"])]);
+    let events = members(&document["webhooks"]).map(|(kind, item)| {
+        let body = &item["post"]["requestBody"]["content"]["application/cloudevents+json"];
+        [
+            format!("`{kind}`"),
+            type_of(&body["schema"]),
+            description_of(&item["post"]),
+        ]
+    });
+    vec![
+        "## WebSocket frames".to_owned(),
+        table(["Client frame", "Schema", "Requires"], &Vec::from_iter(client)),
+        table(["Server frame", "Schema"], &Vec::from_iter(server)),
+        "## Event types".to_owned(),
+        table(["Type", "Schema", "Description"], &Vec::from_iter(events)),
+    ]
+}
+
 fn api_page(document: &Value) -> String {
     let mut sections_by_tag: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (path, item) in members(&document["paths"]) {
@@ -222,6 +251,7 @@ fn api_page(document: &Value) -> String {
         blocks.push(format!("## {}{rest}", initial.to_uppercase()));
         blocks.extend(sections);
     }
+    blocks.extend(message_sections(document));
     paragraphs(blocks) + "\n"
 }
 
@@ -259,7 +289,7 @@ fn structure_of(schema: &Value) -> String {
 fn schemas_page(document: &Value) -> String {
     let mut blocks = vec![
         format!("# REST API schemas\n\n{GENERATED}"),
-        "The JSON types in the requests and responses of the [REST API](api.md).".to_owned(),
+        "The JSON types of the [API](api.md): requests, responses, WebSocket frames and events.".to_owned(),
     ];
     for (name, schema) in members(&document["components"]["schemas"]) {
         blocks.extend([

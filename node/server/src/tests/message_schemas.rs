@@ -1,0 +1,182 @@
+//! Tests that WebSocket frames and events match their schemas in the OpenAPI document.
+//!
+//! Samples are generated from each schema, parsed into the Rust type and serialized as a node or client does. A new
+//! frame or event is therefore covered without a sample of its own.
+
+use boon::{Compiler, Schemas};
+use engine::feed::EventPayload;
+use protocol::frames::{ClientEnvelope, ClientFrame, ServerFrame};
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use serde_json::{Map, Value, json};
+use testing::{OWN_TENANT, agent};
+
+use super::openapi_document;
+
+const DOCUMENT_URL: &str = "https://kaiwa.example/openapi.json";
+/// The number of samples of each type. They differ in their optional fields and variants.
+const SAMPLES: u64 = 20;
+
+struct Validator {
+    compiler: Compiler,
+    schemas: Schemas,
+}
+
+impl Validator {
+    fn new() -> Self {
+        let mut compiler = Compiler::new();
+        compiler.add_resource(DOCUMENT_URL, openapi_document().clone()).unwrap();
+        let schemas = Schemas::new();
+        Self { compiler, schemas }
+    }
+
+    fn check(&mut self, reference: &Value, value: &Value) -> Result<(), String> {
+        let pointer = reference["$ref"]
+            .as_str()
+            .ok_or_else(|| format!("no schema for {value}"))?;
+        let index = self
+            .compiler
+            .compile(&format!("{DOCUMENT_URL}{pointer}"), &mut self.schemas)
+            .unwrap();
+        self.schemas
+            .validate(value, index)
+            .map_err(|error| format!("{value}: {error:#}"))?;
+        // The schemas of server messages allow additional fields, so that later versions can add some.
+        let properties = &resolve(reference)["properties"];
+        match members(value).find(|(name, _)| properties.get(name.as_str()).is_none()) {
+            Some((name, _)) => Err(format!("{pointer} does not describe `{name}`")),
+            None => Ok(()),
+        }
+    }
+}
+
+fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn resolve(reference: &Value) -> &'static Value {
+    let pointer = reference["$ref"].as_str().unwrap();
+    openapi_document().pointer(&pointer[1..]).expect(pointer)
+}
+
+fn sample(schema: &Value, rng: &mut SmallRng) -> Value {
+    if schema.get("$ref").is_some() {
+        return sample(resolve(schema), rng);
+    }
+    if let Some(alternatives) = schema["oneOf"].as_array() {
+        return sample(alternatives.choose(rng).unwrap(), rng);
+    }
+    if let Some(values) = schema["enum"].as_array().or(schema["examples"].as_array()) {
+        return values.choose(rng).unwrap().clone();
+    }
+    let kind = schema["type"]
+        .as_array()
+        .map_or(&schema["type"], |kinds| kinds.choose(rng).unwrap());
+    match kind.as_str() {
+        Some("null") => Value::Null,
+        Some("boolean") => json!(rng.random_bool(0.5)),
+        Some("integer" | "number") => json!(1),
+        Some("string") => json!("text"),
+        Some("array") => json!([sample(&schema["items"], rng)]),
+        Some("object") => {
+            let mut object = Map::new();
+            for (name, property) in members(&schema["properties"]) {
+                let is_required = schema["required"]
+                    .as_array()
+                    .is_some_and(|names| names.contains(&json!(name)));
+                if is_required || rng.random_bool(0.5) {
+                    object.insert(name.clone(), sample(property, rng));
+                }
+            }
+            if schema["additionalProperties"].is_object() {
+                let name = schema
+                    .get("propertyNames")
+                    .map_or(json!("name"), |names| sample(names, rng));
+                object.insert(
+                    name.as_str().unwrap().to_owned(),
+                    sample(&schema["additionalProperties"], rng),
+                );
+            }
+            Value::Object(object)
+        }
+        _ => panic!("cannot generate a sample of {schema}"),
+    }
+}
+
+fn samples(schema: &Value) -> impl Iterator<Item = Value> {
+    (0..SAMPLES).map(move |seed| sample(schema, &mut SmallRng::seed_from_u64(seed)))
+}
+
+fn event_schema(kind: &str) -> &'static Value {
+    &openapi_document()["webhooks"][kind]["post"]["requestBody"]["content"]["application/cloudevents+json"]["schema"]
+}
+
+#[test]
+fn every_client_frame_has_a_matching_schema_and_a_permission() {
+    let (mut validator, index) = (Validator::new(), &openapi_document()["x-frames"]["client"]);
+    assert_eq!(members(index).count(), ClientFrame::REQUIREMENTS.len());
+    for (kind, _) in ClientFrame::REQUIREMENTS {
+        let entry = &index[*kind];
+        for mut sample in samples(&entry["schema"]) {
+            let parsed = ClientEnvelope::parse(&sample.to_string()).unwrap_or_else(|error| panic!("{sample}: {error}"));
+            assert_eq!(entry["x-permission"], parsed.frame.requirement().to_string());
+            let sent: Value = serde_json::from_str(&parsed.to_text()).unwrap();
+            validator.check(&entry["schema"], &sent).unwrap();
+            sample["v"] = json!(2);
+            assert!(validator.check(&entry["schema"], &sample).is_err(), "{sample}");
+        }
+    }
+}
+
+#[test]
+fn every_server_frame_has_a_matching_schema() {
+    let (mut validator, index) = (Validator::new(), &openapi_document()["x-frames"]["server"]);
+    assert!(index["welcome"].is_object() && index.get("unknown").is_none());
+    for (_, entry) in members(index) {
+        for sample in samples(&entry["schema"]) {
+            let parsed = ServerFrame::parse(&sample.to_string()).unwrap_or_else(|error| panic!("{sample}: {error}"));
+            let sent: Value = serde_json::from_str(&parsed.to_text()).unwrap();
+            validator.check(&entry["schema"], &sent).unwrap();
+        }
+    }
+}
+
+#[test]
+fn every_event_type_has_a_matching_schema() {
+    let (mut validator, webhooks) = (Validator::new(), &openapi_document()["webhooks"]);
+    assert!(webhooks["conversation.message"].is_object() && webhooks["policy.changed"].is_object());
+    for (kind, _) in members(webhooks) {
+        for mut event in samples(event_schema(kind)) {
+            let parse =
+                |kind: &str| serde_json::from_value::<EventPayload>(json!({"type": kind, "data": event["data"]}));
+            let payload = parse(kind).or_else(|_| parse("conversation.entry")).unwrap();
+            let (kind, data) = payload.to_parts();
+            (event["type"], event["data"]) = (json!(kind), data);
+            validator.check(event_schema(&kind), &event).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_feed_matches_the_event_schemas() {
+    let rig = crate::tests::rig().await;
+    let (id, epoch) = rig.assigned_conversation().await;
+    let message = json!({"body": {"text": "On its way."}, "epoch": epoch});
+    rig.post(&format!("/v1/conversations/{id}/messages"), &agent("aiko"), message)
+        .await
+        .ok();
+    let page = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/feed"), None)
+        .await
+        .ok();
+    let (mut validator, events) = (Validator::new(), page["events"].as_array().unwrap());
+    assert!(events.len() >= 4, "{page}");
+    for event in events {
+        let schema = event_schema(event["type"].as_str().unwrap());
+        validator.check(schema, event).unwrap();
+        let mut wrong = event.clone();
+        wrong["data"] = json!({});
+        assert!(validator.check(schema, &wrong).is_err(), "{wrong}");
+    }
+}

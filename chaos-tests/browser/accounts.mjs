@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { Chrome } from "./chrome.mjs";
 import { startPostfix } from "./postfix.mjs";
-import { options, play, rest, shot, soon } from "./scene.mjs";
+import { options, play, rest, shot } from "./scene.mjs";
 
 const OLGA = { email: "olga@staff.test", password: "plum tractor 47 velvet" };
 const MIA = { email: "mia@staff.test", password: "quiet harbor 81 lantern" };
@@ -159,19 +159,21 @@ await play("accounts", async (scene) => {
     await tab.sees("Mia", "#title");
   });
 
-  // Signing out clears the other tab. The server closes even a socket that no page controls.
+  // Signing out clears the other tab. The server closes even a socket whose page ignores the sign-out.
   const other = await scene.open(`${origin}/workspace`);
   await other.sees("Mia", "#title");
   const token = await other.run(`import("/web/session.js").then(({ credential }) => credential.token)`);
-  const socket = new WebSocket(`${cluster.api.replace("http", "ws")}/v1/ws`, ["kaiwa.v1"]);
-  scene.after(() => socket.close());
-  let isWelcomed, closeReason;
-  socket.onopen = () => socket.send(JSON.stringify({ v: 1, id: 0, type: "hello", token, instance: 1 }));
-  socket.onmessage = ({ data }) => (isWelcomed ||= JSON.parse(data).type === "welcome");
-  socket.onclose = ({ reason }) => (closeReason = reason || "no reason");
-  await soon("the socket is welcomed", () => isWelcomed);
+  const bystander = await scene.open(`${origin}/`);
+  await bystander.sees("kaiwa", "h1");
+  await bystander.run(`{
+    const socket = new WebSocket("${origin.replace("http", "ws")}/v1/ws", ["kaiwa.v1"]);
+    socket.onopen = () => socket.send(JSON.stringify({ v: 1, id: 0, type: "hello", token: "${token}", instance: 1 }));
+    socket.onmessage = ({ data }) => (window.isWelcomed ||= JSON.parse(data).type === "welcome");
+    socket.onclose = ({ reason }) => (window.closeReason = reason);
+  }`);
+  await bystander.has("the socket is welcomed", "window.isWelcomed");
   await signOut(tab);
-  assert.equal((await soon("the socket is closed", () => closeReason)).found, "access_ended");
+  await bystander.has("the server has closed the socket", `window.closeReason === "access_ended"`);
   await isAt(other, "/sign-in");
   for (const one of [tab, other]) assert.deepEqual(await one.run("Object.keys(sessionStorage)"), []);
 

@@ -231,7 +231,7 @@ class Tab {
       }
     })()`;
     const { found: [x, y] } = await until(`a clickable element at ${find}`, 20000, () => this.run(place).catch((error) => {
-      if (!error.message.includes("context was destroyed")) throw error; // the tab has navigated, so retry
+      if (!/context was destroyed|target navigated/.test(error.message)) throw error; // the tab has navigated, so retry
     }));
     await this.attached(async (ask) => {
       for (const type of ["mousePressed", "mouseReleased"]) {

@@ -175,7 +175,10 @@ async fn erased_and_redacted_text_is_found_nowhere() {
     let receiver = Receiver::subscribe(&nodes).await;
     let hana = format!("hana-{WORD}");
     let start = async |customer: &str, text: String| {
-        let (token, request) = (token("ours", Role::Customer, customer), json!({ "message": { "text": text } }));
+        let (token, request) = (
+            token("ours", Role::Customer, customer),
+            json!({ "message": { "text": text } }),
+        );
         let (status, started) = nodes.call(Method::POST, "conversations", &token, Some(&request)).await;
         assert_eq!(status, 201, "{started}");
         let id: ConversationId = started["receipt"]["conversation"].as_str().unwrap().parse().unwrap();
@@ -183,7 +186,10 @@ async fn erased_and_redacted_text_is_found_nowhere() {
     };
     let (erased, hanas) = start(&hana, format!("my {WORD} is ill")).await;
     let (redacted, mias) = start("mia", format!("the password is {WORD}")).await;
-    let url = format!("{}/v1/conversations/{erased}/files?name={WORD}.txt", nodes.cluster.api_url(1).unwrap());
+    let url = format!(
+        "{}/v1/conversations/{erased}/files?name={WORD}.txt",
+        nodes.cluster.api_url(1).unwrap()
+    );
     let upload = nodes.http.post(url).bearer_auth(&hanas).body(WORD.repeat(10_000));
     upload.send().await.unwrap().error_for_status().unwrap();
     let close = format!("conversations/{erased}/close");
@@ -205,7 +211,9 @@ async fn erased_and_redacted_text_is_found_nowhere() {
     let transcript = format!("conversations/{redacted}/entries");
     let (_, entries) = nodes.call(Method::GET, &transcript, &mias, None).await;
     let mut entries = entries["entries"].as_array().unwrap().iter();
-    let seq = entries.find(|entry| entry.to_string().contains(WORD)).unwrap()["seq"].as_u64().unwrap();
+    let seq = entries.find(|entry| entry.to_string().contains(WORD)).unwrap()["seq"]
+        .as_u64()
+        .unwrap();
     let key = json!({ "name": "privacy", "scopes": ["data:erase", "conversations:read"] });
     let key = nodes.admin(Method::POST, "api-keys", Some(key)).await;
     let key = key["secret"].as_str().unwrap();
@@ -235,7 +243,11 @@ async fn erased_and_redacted_text_is_found_nowhere() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 
-    let leaves = [KeyPath::conversation(erased), KeyPath::message(erased, seq), KeyPath::message(redacted, seq)];
+    let leaves = [
+        KeyPath::conversation(erased),
+        KeyPath::message(erased, seq),
+        KeyPath::message(redacted, seq),
+    ];
     let seeds: Vec<_> = leaves.iter().flat_map(|leaf| leading_to(&old_keys, *leaf)).collect();
     let wanted: Vec<&[u8]> = seeds.iter().map(|seed| &seed[..]).chain([WORD.as_bytes()]).collect();
     let backup = nodes.dir().join("backup");
@@ -243,7 +255,10 @@ async fn erased_and_redacted_text_is_found_nowhere() {
     nodes.cluster.kaiwa(1, &create).await.unwrap();
     let mut paths = Vec::new();
     files(&backup, &mut paths);
-    let backup: BTreeMap<_, _> = paths.into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect();
+    let backup: BTreeMap<_, _> = paths
+        .into_iter()
+        .map(|path| (path.clone(), fs::read(path).unwrap()))
+        .collect();
     assert!(!with(&backup, &[b"kaiwaS"]).is_empty(), "the backup must be searchable");
     assert_eq!(with(&backup, &wanted), [] as [PathBuf; 0]);
     until("nothing is left", || match &with(&disk(&nodes, 1), &wanted)[..] {
@@ -350,4 +365,38 @@ async fn erased_data_is_removed_from_every_disk() {
     );
     let (status, again) = nodes.call(Method::POST, "conversations", &ours, Some(&json!({}))).await;
     assert_eq!(status, 201, "{again}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rows_of_a_deleted_tenant_are_removed() {
+    let mut nodes = Nodes::with_tenant(1, &file("\"support\"")).await;
+    let (hana, start) = (
+        token("ours", Role::Customer, "hana"),
+        json!({ "message": { "text": WORD } }),
+    );
+    assert_eq!(
+        nodes.call(Method::POST, "conversations", &hana, Some(&start)).await.0,
+        201
+    );
+    let deadline = Instant::now() + TIMEOUT;
+    while nodes.admin(Method::GET, "disk-usage", None).await["entries"]["records"] == 0 {
+        assert!(Instant::now() < deadline, "the transcript is not stored");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+
+    let path = format!("/v1/admin/tenants/{TENANT}?confirm=ours");
+    nodes.cluster.admin(1, Method::DELETE, &path, None).await.unwrap();
+    until("the rows are removed", || {
+        let log = fs::read_to_string(nodes.dir().join("node-1.log")).unwrap();
+        log.contains("removed a deleted tenant's rows").then_some(()).ok_or(log)
+    })
+    .await;
+    nodes.cluster.stop(1).await.unwrap();
+    let Ok(RowsOpened::Ready(rows)) = SledRows::open(&nodes.dir().join("node-1").join("rows")) else {
+        panic!("cannot open the database");
+    };
+    for table in 1..=u8::MAX {
+        let (records, _) = rows.count(SHARD, table, &TENANT.0.to_be_bytes()).unwrap();
+        assert_eq!(records, 0, "table {table}");
+    }
 }

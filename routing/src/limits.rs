@@ -160,6 +160,8 @@ pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
 pub const ERASE_BATCH_MAX: usize = 1_000;
 /// The maximum number of files of erased conversations that one command can delete.
 pub const RELEASE_BATCH_MAX: usize = 64;
+/// The number of deleted files that a tenant remembers, so that concurrent deletions release a file's quota only once.
+pub const DELETED_FILES_MAX: usize = 16 * RELEASE_BATCH_MAX;
 /// The maximum number of legal holds per tenant.
 pub const HOLDS_MAX: usize = 1_000;
 /// The maximum number of contact updates in one command.

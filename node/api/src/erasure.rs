@@ -6,7 +6,7 @@ use engine::http::caller::Caller;
 use engine::http::input::PathParams;
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply};
 use protocol::access::{Action, Identity, Permission};
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
@@ -69,9 +69,7 @@ pub(super) async fn erase_customer_data(
     customer: String,
 ) -> Reply<ErasureResponse> {
     let known = profile(state, identity, customer).await?;
-    let claimants = engine::service::addresses::unverified_claimants(state, identity.tenant, &known).await?;
-    let mut customers = state.query(identity.tenant, query::ContactIds(known.customer)).await?;
-    customers.extend(claimants);
+    let customers = privacy::covered_ids(state, identity.tenant, &known).await?;
     let own = privacy::conversations_of(state, identity.tenant, &customers).await?;
     erase_all(state, identity, own, &customers).await
 }
@@ -131,7 +129,9 @@ async fn erase_all(
     }
     let ids: Vec<_> = conversations.iter().map(|view| view.conversation).collect();
     let contacts = customers.iter().cloned().map(HoldTarget::Contact);
-    let targets: Vec<_> = contacts.chain(ids.iter().copied().map(HoldTarget::Conversation)).collect();
+    let targets: Vec<_> = contacts
+        .chain(ids.iter().copied().map(HoldTarget::Conversation))
+        .collect();
     privacy::must_not_be_held(state, identity.tenant, &targets).await?;
     conversations.iter().try_for_each(closed)?;
     // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.

@@ -100,7 +100,10 @@ async fn is_in_scope(state: &AppState, identity: &Identity, target: &HoldTarget)
     let tenant = identity.tenant;
     let views = match target {
         HoldTarget::Contact(customer) => {
-            let customers = state.query(tenant, query::ContactIds(customer.clone())).await?;
+            let customers = match state.query(tenant, query::Contact(customer.clone())).await? {
+                Some(known) => privacy::covered_ids(state, tenant, &known).await?,
+                None => vec![customer.clone()],
+            };
             privacy::conversations_of(state, tenant, &customers).await?
         }
         HoldTarget::Conversation(id) => Vec::from_iter(state.query(tenant, query::Conversation(*id)).await?),
@@ -120,7 +123,8 @@ async fn require_scope(state: &AppState, identity: &Identity, target: &HoldTarge
 /// Places a legal hold on a contact.
 ///
 /// The contact and their past and future conversations cannot be erased, redacted or purged by a retention rule until
-/// the hold is released. Repeating the request updates the reason.
+/// the hold is released. The hold includes the unverified contacts that claim one of the contact's verified addresses.
+/// Repeating the request updates the reason, and adds the contacts that were merged or made such a claim since.
 ///
 /// # Errors
 /// Returns `unknown_customer` if the contact does not exist, and `invalid` if the reason is empty.
@@ -136,10 +140,10 @@ pub async fn hold_contact(
     PathParams(customer): PathParams<String>,
     JsonBody(LegalHoldRequest { reason }): JsonBody<LegalHoldRequest>,
 ) -> Reply<ReceiptBody> {
-    let primary = profile(&state, &identity, customer).await?.customer;
-    let target = HoldTarget::Contact(primary.clone());
+    let known = profile(&state, &identity, customer).await?;
+    let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
-    let customers = state.query(identity.tenant, query::ContactIds(primary)).await?;
+    let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
     let views = privacy::conversations_of(&state, identity.tenant, &customers).await?;
     let conversations: Vec<_> = views.iter().map(|view| view.conversation).collect();
     let (mut customers, mut conversations) = (customers.chunks(MERGED_MAX), conversations.chunks(ERASE_BATCH_MAX));

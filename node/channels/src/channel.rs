@@ -129,6 +129,8 @@ pub enum SendResult {
     /// The message was permanently rejected for the given reason, and is marked as failed.
     Rejected(String),
     /// The attempt failed and is safe to retry. Contains the reason and the minimum delay in milliseconds.
+    ///
+    /// The reason is logged and stored where erasure does not reach, so it must not quote the provider's response.
     Retry(String, u64),
     /// The outcome is unknown, so the provider may have accepted the message. The message is marked as failed and is
     /// not retried.

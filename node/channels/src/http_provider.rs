@@ -434,7 +434,9 @@ impl Channel for HttpChannel {
             408 | 500..=502 | 504..600 if !self.idempotent => SendResult::Unknown(answer.brief()),
             // A 401 is retried, because it means that the account's token must be replaced, not that the message is
             // invalid.
-            401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
+            status @ (401 | 408 | 429 | 500..600) => {
+                SendResult::Retry(format!("the provider returned HTTP {status}"), answer.retry_after_ms)
+            }
             _ => SendResult::Rejected(answer.brief()),
         }
     }

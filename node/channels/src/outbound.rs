@@ -455,7 +455,7 @@ impl ChannelSender {
         let keys = self.leader.unsealer();
         let near = (&keys, self.leader.shards.node().0);
         let url = files::routes::signed_url(near, self.tenant, file.file, FILE_LINK_TTL_S);
-        url.ok_or_else(|| format!("no download link is available yet for the file {}", file.name))
+        url.ok_or_else(|| format!("no download link is available yet for the file {}", file.file))
     }
 
     /// Marks an event's messages as failed when a crash interrupted sending and it is unknown whether they were sent.

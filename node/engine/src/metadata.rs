@@ -348,6 +348,9 @@ impl ClusterMetadata {
                 disabled,
                 external_id,
             } => {
+                if self.deleted.contains_key(&tenant) {
+                    return MetadataReply::Refused(Rejection::UnknownTenant);
+                }
                 if disabled == Some(true) {
                     self.accounts.end_sessions(tenant, agent);
                 }

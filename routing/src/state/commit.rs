@@ -93,7 +93,18 @@ impl Tenant {
         {
             row.checkpoint = checkpoint;
         }
+        for id in changes.deleted_files {
+            let deleted = Arc::make_mut(&mut self.stored.deleted_files);
+            if deleted.len() >= crate::limits::DELETED_FILES_MAX {
+                deleted.pop_front();
+            }
+            deleted.push_back(id);
+        }
         for (id, upload) in changes.uploads {
+            // A new upload may reuse the ID of a deleted file.
+            if upload.as_ref().is_some_and(|upload| upload.received == 0) && self.stored.deleted_files.contains(&id) {
+                Arc::make_mut(&mut self.stored.deleted_files).retain(|other| *other != id);
+            }
             let uploads = Arc::make_mut(&mut self.stored.uploads);
             match upload {
                 Some(upload) => _ = uploads.insert(id, upload),

@@ -6,7 +6,7 @@
 //! The reader treats its input as untrusted. It checks each length against a limit, and fails if a frame cannot be
 //! decoded or the hash does not match.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
@@ -25,7 +25,6 @@ use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
 use crate::files::Upload;
-use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
 use crate::json_encoding;
 use crate::keys::Keys;
@@ -64,15 +63,17 @@ struct TenantHeader {
     turns: Arc<RotationState>,
     feed: Arc<FeedCount>,
     audit: Arc<AuditChain>,
-    holds: Arc<BTreeMap<HoldTarget, Hold>>,
     uploads: Arc<BTreeMap<FileId, Upload>>,
     files_bytes: u64,
+    deleted_files: Arc<VecDeque<FileId>>,
     quotas: crate::quotas::StateQuotas,
     mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
     // The number of frames of each kind that follow.
     resources: u64,
     seeds: u64,
+    redacted: u64,
+    holds: u64,
     conversations: u64,
     agents: u64,
     streams: u64,
@@ -120,14 +121,16 @@ impl CapturedState {
                 turns: stored.turns.clone(),
                 feed: stored.feed.clone(),
                 audit: stored.audit.clone(),
-                holds: stored.holds.clone(),
                 uploads: stored.uploads.clone(),
                 files_bytes: stored.files_bytes,
+                deleted_files: stored.deleted_files.clone(),
                 quotas: stored.quotas,
                 mentions: stored.mentions.clone(),
                 next_outbound_ms: stored.next_outbound_ms.clone(),
                 resources: stored.resources.len() as u64,
                 seeds: stored.keys.seeds.len() as u64,
+                redacted: stored.keys.redacted.len() as u64,
+                holds: stored.holds.len() as u64,
                 conversations: stored.conversations.len() as u64,
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
@@ -143,8 +146,11 @@ impl CapturedState {
             })?;
             out.rows(&stored.resources)?;
             out.frame(&stored.keys.erasure_count)?;
-            out.frame(&(stored.keys.hash_key, &stored.keys.redacted))?;
+            out.frame(&stored.keys.hash_key)?;
             stored.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
+            // A tenant can grow these beyond the limit of one frame, which would stop the whole shard's snapshots.
+            stored.keys.redacted.iter().try_for_each(|entry| out.frame(&entry))?;
+            stored.holds.iter().try_for_each(|hold| out.frame(&hold))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
             out.settings(&stored.routing)?;
@@ -421,21 +427,28 @@ impl FrameReader<'_> {
         Ok((key, Window::pack(&row)))
     }
 
-    fn keys(&mut self, count: u64) -> io::Result<Keys> {
+    fn keys(&mut self, seeds: u64, redacted: u64) -> io::Result<Keys> {
         let erasure_count = self.frame()?;
-        let (hash_key, redacted) = self.frame()?;
-        let seeds: io::Result<BTreeMap<_, _>> = (0..count).map(|_| self.frame()).collect();
+        let hash_key = self.frame()?;
+        let (seeds, redacted) = (self.frame_map(seeds)?, self.frame_map(redacted)?);
         Ok(Keys {
-            seeds: seeds?,
+            seeds,
             erasure_count,
             hash_key,
             redacted,
         })
     }
 
+    /// Reads a map of `count` entries, each in its own frame.
+    fn frame_map<K: DeserializeOwned + Ord, V: DeserializeOwned>(&mut self, count: u64) -> io::Result<BTreeMap<K, V>> {
+        (0..count).map(|_| self.frame::<(K, V)>()).collect()
+    }
+
     fn tenant(&mut self) -> io::Result<(TenantId, TenantRows)> {
         let header: TenantHeader = self.frame()?;
-        let (resources, keys) = (self.rows(header.resources)?, Arc::new(self.keys(header.seeds)?));
+        let resources = self.rows(header.resources)?;
+        let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
+        let holds = Arc::new(self.frame_map(header.holds)?);
         let (skills, rules) = (self.settings()?, self.settings()?);
         let (routing, calendars, policies) = (self.settings()?, self.settings()?, self.policies()?);
         let mut queues = BTreeMap::new();
@@ -451,9 +464,10 @@ impl FrameReader<'_> {
             turns: header.turns,
             feed: header.feed,
             audit: header.audit,
-            holds: header.holds,
+            holds,
             uploads: header.uploads,
             files_bytes: header.files_bytes,
+            deleted_files: header.deleted_files,
             quotas: header.quotas,
             mentions: header.mentions,
             next_outbound_ms: header.next_outbound_ms,

@@ -8,8 +8,6 @@ use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply, query};
 use routing::command::Command;
 use routing::ids::TenantId;
-use routing::rejection::Rejection;
-use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 use runtime::quotas::Quotas;
@@ -154,12 +152,9 @@ pub async fn delete(
         let detail = "`confirm` must be the name of the tenant";
         return Err(Problem::unprocessable("confirmation_mismatch", detail));
     }
-    if !state.query(tenant, engine::query::Holds).await?.is_empty() {
+    if !state.query(tenant, query::Holds).await?.is_empty() {
         let detail = "the tenant has legal holds; release them before deleting it";
         return Err(Problem::new(StatusCode::CONFLICT, "legal_hold", detail));
-    }
-    if !state.query(tenant, query::Holds).await?.is_empty() {
-        return Err(EngineError::Rejected(Rejection::LegalHold).into());
     }
     let by = crate::policy_versions::author_name(admin.within(tenant).principal());
     state

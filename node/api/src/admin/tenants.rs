@@ -11,6 +11,7 @@ use engine::metadata::TenantRecord;
 use engine::service::request_key::RequestKey;
 use engine::store::tables;
 use engine::{AppState, Reply};
+use protocol::access::IdentityKind;
 use routing::ids::TenantId;
 use routing::limits::NAME_MAX_BYTES;
 use runtime::error::EngineError;
@@ -35,8 +36,9 @@ pub struct Tenant {
     pub id: TenantId,
     /// The tenant's display name.
     pub name: String,
-    /// The ID of the shard that stores the tenant's data.
-    pub shard: u32,
+    /// The ID of the shard that stores the tenant's data. Only the cluster's operator sees it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u32>,
 }
 
 impl From<&TenantRecord> for Tenant {
@@ -44,7 +46,7 @@ impl From<&TenantRecord> for Tenant {
         Self {
             id: place.tenant,
             name: place.name.clone(),
-            shard: place.shard,
+            shard: Some(place.shard),
         }
     }
 }
@@ -86,12 +88,16 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
 )]
 pub async fn get(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<Tenant> {
     let directory = state.backend.metadata();
     let place = directory.tenants.get(&tenant).ok_or_else(unknown_tenant)?;
-    Ok(axum::Json(place.into()))
+    let mut shown = Tenant::from(place);
+    if !matches!(admin.within(tenant).who, IdentityKind::Operator(_)) {
+        shown.shard = None;
+    }
+    Ok(axum::Json(shown))
 }
 
 /// A tenant's disk usage per replica, broken down by kind of data. Raft logs and snapshots are not included.

@@ -67,7 +67,7 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
         });
         for (one, done) in futures::future::join_all(visits).await {
             let key = (one.tenant, one.account.clone());
-            let why = done.err().map(|error| format!("{error:#}"));
+            let why = done.err().map(|error| describe(&error));
             // Log an error only when it changes, not on every poll.
             match why {
                 Some(why) if troubles.get(&key) != Some(&why) => {
@@ -83,6 +83,28 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
             }
         }
     }
+}
+
+/// Describes a failure for the log. It omits the server's response, which can repeat the password or quote an email.
+fn describe(error: &anyhow::Error) -> String {
+    use async_imap::error::Error;
+
+    let mut parts = Vec::new();
+    for cause in error.chain() {
+        let Some(imap) = cause.downcast_ref::<Error>() else {
+            parts.push(cause.to_string());
+            continue;
+        };
+        parts.push(match imap {
+            Error::Io(error) => format!("cannot read the server's response ({})", error.kind()),
+            Error::No(_) => "the server responded with NO".to_owned(),
+            Error::Bad(_) => "the server responded with BAD".to_owned(),
+            Error::ConnectionLost => "the connection was lost".to_owned(),
+            _ => "the command or the response is invalid".to_owned(),
+        });
+        break;
+    }
+    parts.join(": ")
 }
 
 async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
@@ -196,6 +218,15 @@ mod tests {
         assert_eq!(
             found,
             ("support@shop.example".to_owned(), "hana@mail.example".to_owned())
+        );
+    }
+
+    #[test]
+    fn a_logged_error_omits_the_response() {
+        let error = anyhow::Error::new(async_imap::error::Error::No("sesame is wrong".to_owned()));
+        assert_eq!(
+            describe(&error.context("IMAP login failed")),
+            "IMAP login failed: the server responded with NO"
         );
     }
 }

@@ -9,7 +9,6 @@ use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::transport::smtp::{SMTP_PORT, SUBMISSION_PORT, SUBMISSIONS_PORT};
-use percent_encoding::percent_decode_str;
 use reqwest::Url;
 use runtime::egress::{Egress, EgressError};
 use tokio::time::timeout;
@@ -46,16 +45,11 @@ pub(super) struct SmtpClient {
 }
 
 impl SmtpClient {
-    /// Parses a URL of the form `smtp[s]://[USER:PASSWORD@]HOST[:PORT][/EHLO-NAME][?tls=required|opportunistic]`.
+    /// Parses a URL of the form `smtp[s]://HOST[:PORT][/EHLO-NAME][?tls=required|opportunistic]`.
     pub(super) fn new(egress: &Egress, url: &str, credentials: Option<Credentials>) -> anyhow::Result<Self> {
         let url = Url::parse(url).context("the `smtp` URL is invalid")?;
         let host = url.host_str().context("the `smtp` URL has no host")?;
         let host = host.trim_matches(['[', ']']).to_owned();
-        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let in_url = url
-            .password()
-            .map(|password| Credentials::new(decode(url.username()), decode(password)));
-        let credentials = credentials.or(in_url);
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         let requested = url.query_pairs().find(|(name, _)| name == "tls");
         let mode = match &requested {
@@ -102,7 +96,8 @@ impl SmtpClient {
             session.starttls(tls.clone(), &self.hello_name).await.map_err(failed)?;
         }
         if let Some(credentials) = &self.credentials {
-            session.auth(DEFAULT_MECHANISMS, credentials).await.map_err(failed)?;
+            let result = session.auth(DEFAULT_MECHANISMS, credentials).await;
+            result.map_err(|error| EgressError::Unreachable(without_reply("SMTP authentication failed", &error)))?;
         }
         Ok(session)
     }
@@ -122,24 +117,73 @@ impl SmtpClient {
         match sent {
             Ok(Ok(_)) => SendResult::Accepted(None),
             Ok(Err(error)) if error.is_permanent() => SendResult::Rejected(error.to_string()),
-            Ok(Err(error)) if error.is_transient() => SendResult::Retry(error.to_string(), 0),
+            Ok(Err(error)) if error.is_transient() => {
+                SendResult::Retry(without_reply("the SMTP server deferred the email", &error), 0)
+            }
             Ok(Err(error)) => SendResult::Unknown(error.to_string()),
             Err(_) => SendResult::Unknown("the SMTP server stopped responding".to_owned()),
         }
     }
 }
 
+/// Describes a failure by its reply code alone. The reply's text can repeat the password or the recipient, and the reason
+/// for a retry is logged and stored where erasure does not reach.
+fn without_reply(what: &str, error: &lettre::transport::smtp::Error) -> String {
+    match error.status() {
+        Some(code) => format!("{what} ({code})"),
+        None => what.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
     use super::*;
 
-    #[tokio::test]
-    async fn a_private_server_is_a_permanent_failure() {
-        let mail = Message::builder()
+    fn mail() -> Message {
+        Message::builder()
             .from("support@shop.example".parse().unwrap())
             .to("hana@mail.example".parse().unwrap())
             .body("Hello".to_owned())
-            .unwrap();
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_reason_for_a_retry_has_neither_the_password_nor_the_recipient() {
+        let credentials = Credentials::new("shop".to_owned(), "sesame".to_owned());
+        for (credentials, expected) in [
+            (Some(credentials), "SMTP authentication failed (450)"),
+            (None, "the SMTP server deferred the email (450)"),
+        ] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("smtp://{}", listener.local_addr().unwrap());
+            tokio::spawn(async move {
+                let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+                writer.write_all(b"220 ready\r\n").await.unwrap();
+                let mut lines = BufReader::new(reader).lines();
+                while let Ok(Some(line)) = lines.next_line().await {
+                    let reply = match line.get(..4) {
+                        Some("EHLO") => "250-ready\r\n250 AUTH PLAIN\r\n".to_owned(),
+                        Some("AUTH" | "RCPT") => format!("450 {line}\r\n"),
+                        _ => "250 ok\r\n".to_owned(),
+                    };
+                    let _ = writer.write_all(reply.as_bytes()).await;
+                }
+            });
+            let client = SmtpClient::new(&Egress::allowing_loopback(), &url, credentials).unwrap();
+            let result = client.send(&mail()).await;
+            assert!(
+                matches!(result, SendResult::Retry(reason, _) if reason == expected),
+                "{expected}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_private_server_is_a_permanent_failure() {
+        let mail = mail();
         for url in ["smtp://localhost:25", "smtp://127.0.0.1:25", "smtps://[::1]"] {
             let client = SmtpClient::new(&Egress::default(), url, None).unwrap();
             let result = client.send(&mail).await;

@@ -242,3 +242,24 @@ async fn staff_see_which_attributes_are_verified() {
     let shown = &rig.get(&path, &supervisor()).await.ok()["attribute_verification"];
     assert_eq!(shown["staff.plan"]["verified"], true);
 }
+
+#[tokio::test]
+async fn a_legal_hold_covers_the_unverified_claimants_of_a_contact() {
+    let rig = rig().await;
+    let address = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), address)
+        .await
+        .ok();
+    let claimed = deliver(&rig, HANA, "", None, "first").await;
+    assert_ne!(claimed["customer"], "hana");
+    let (hold, path) = ("/v1/contacts/hana/hold", format!("/v1/conversations/{}", id(&claimed)));
+    let delete = async |path: &str| rig.call("DELETE", path, &supervisor(), json!(null)).await;
+
+    rig.call("PUT", hold, &supervisor(), json!({"reason": "case 7"}))
+        .await
+        .ok();
+    assert_eq!(delete(&path).await.problem(), (409, "legal_hold"));
+    delete(hold).await.ok();
+    // Erasing the contact reaches the same conversation.
+    assert_eq!(delete("/v1/contacts/hana").await.problem(), (409, "conversation_open"));
+}

@@ -70,7 +70,7 @@ fn is_only_a_claim(profile: &Profile) -> bool {
 }
 
 /// Returns the unverified contacts that claim one of the verified addresses of `profile`. What they hold is probably
-/// the same person's data, so erasure includes them.
+/// the same person's data, so erasure and legal holds include them.
 ///
 /// # Errors
 /// Returns an error if a query fails.

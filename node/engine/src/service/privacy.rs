@@ -11,8 +11,20 @@ use runtime::error::EngineError;
 use runtime::limits::MERGED_MAX;
 use runtime::problem::Problem;
 
-use super::AppState;
+use super::{AppState, addresses};
 use crate::query;
+use crate::query::customers::Profile;
+
+/// Returns the customer IDs that an erasure or a legal hold of a contact covers: its own, followed by those of its
+/// [unverified claimants](addresses::unverified_claimants).
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn covered_ids(state: &AppState, tenant: TenantId, profile: &Profile) -> Result<Vec<CustomerId>, Problem> {
+    let mut customers = state.query(tenant, query::ContactIds(profile.customer.clone())).await?;
+    customers.extend(addresses::unverified_claimants(state, tenant, profile).await?);
+    Ok(customers)
+}
 
 /// Returns all conversations that were started under any of `customers`, oldest first.
 ///

@@ -40,6 +40,17 @@ async fn serve(State(store): State<Arc<Store>>, method: Method, uri: Uri, header
     match method {
         Method::PUT => _ = objects.insert(uri.path().to_owned(), body),
         Method::DELETE => _ = objects.remove(uri.path()),
+        _ if uri.query().is_some_and(|query| query.contains("list-type=2")) => {
+            let url = reqwest::Url::parse(&format!("http://store.example{uri}")).unwrap();
+            let (_, prefix) = url.query_pairs().find(|(name, _)| name == "prefix").unwrap();
+            let keys = objects.keys().filter_map(|path| path.strip_prefix("/files/"));
+            let contents: Vec<_> = keys
+                .filter(|key| key.starts_with(&*prefix))
+                .map(|key| format!("<Contents><Key>{key}</Key></Contents>"))
+                .collect();
+            let (namespace, contents) = ("http://s3.amazonaws.com/doc/2006-03-01/", contents.concat());
+            return format!(r#"<ListBucketResult xmlns="{namespace}">{contents}</ListBucketResult>"#).into_response();
+        }
         _ => {
             let Some(object) = objects.get(uri.path()) else {
                 return (StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").into_response();
@@ -270,7 +281,9 @@ async fn erasure_frees_the_files() {
         let finish = format!("{conversation}/wrap-up/finish");
         let epoch = rig.get(conversation, &supervisor()).await.ok()["epoch"].clone();
         rig.post(&finish, &agent("aiko"), json!({ "epoch": epoch })).await;
-        rig.call("DELETE", "/v1/contacts/ann", &supervisor(), json!(null)).await.ok();
+        rig.call("DELETE", "/v1/contacts/ann", &supervisor(), json!(null))
+            .await
+            .ok();
         if files.store.is_some() {
             store.is_away.store(true, Ordering::Relaxed);
             assert!(clean().await.is_err());
@@ -278,5 +291,43 @@ async fn erasure_frees_the_files() {
         }
         clean().await.unwrap();
         assert_eq!((used(), stored()), (0, 0));
+    }
+}
+
+#[tokio::test]
+async fn only_the_objects_of_a_deleted_tenant_are_removed() {
+    let (store, files) = store().await;
+    let (rig, path) = rig(&files).await;
+    sent(&rig, &path, PNG).await;
+    let foreign = format!("/files/ours/{}/{}", testing::OTHER_TENANT, FileId(1));
+    store.objects.lock().insert(foreign.clone(), Bytes::new());
+    let client = rig.state.extension::<Arc<FileService>>().store.as_ref().unwrap();
+
+    store.is_away.store(true, Ordering::Relaxed);
+    assert!(client.remove_tenant(OWN_TENANT).await.is_err());
+    store.is_away.store(false, Ordering::Relaxed);
+    assert_eq!(client.remove_tenant(OWN_TENANT).await.unwrap(), 1);
+    assert_eq!(client.remove_tenant(OWN_TENANT).await.unwrap(), 0);
+    assert_eq!(Vec::from_iter(store.objects.lock().keys().cloned()), [foreign]);
+}
+
+#[tokio::test]
+async fn repeated_deletions_release_the_quota_once() {
+    let (rig, path) = rig(&settings::blank().files).await;
+    let deleted = sent(&rig, &path, PNG).await;
+    sent(&rig, &path, PNG).await;
+    let file = routing::files::StoredFile {
+        conversation: path.split('/').nth(3).unwrap().parse().unwrap(),
+        file: deleted.rsplit('/').next().unwrap().parse().unwrap(),
+        bytes: PNG.len() as u64,
+    };
+    for _ in 0..2 {
+        let by = Principal::Admin("root".to_owned());
+        rig.run(OWN_TENANT, Command::DeleteFile { file, by });
+        rig.node.restore_state(&rig.node.save_state());
+        assert_eq!(
+            rig.node.state.read().tenant(OWN_TENANT).unwrap().files_bytes(),
+            file.bytes
+        );
     }
 }

@@ -550,6 +550,11 @@ impl Resource for ChannelAccount {
                 if !is_address {
                     return Some(("email", format!("`{}` is not a valid email address", mail.address)));
                 }
+                // Only secrets are encrypted and hidden, so a URL must not carry a password.
+                if mail.imap.iter().chain([&mail.smtp]).any(|url| url.contains('@')) {
+                    let why = "`smtp` and `imap` must not contain credentials; set `user`, and set `password` to the name of a secret";
+                    return Some(("email", why.to_owned()));
+                }
                 let wrong = mail
                     .imap
                     .as_ref()

@@ -2,9 +2,11 @@
 
 use engine::metadata::{MetadataCommand, MetadataReply};
 use engine::service::backend::Backend;
+use protocol::access::Permission;
 use routing::command::Command;
+use routing::ids::AgentId;
 use serde_json::{Value, json};
-use testing::{OTHER_TENANT, OWN_TENANT, TestNode, customer};
+use testing::{OTHER_TENANT, OWN_TENANT, TestNode, customer, supervisor};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OWN_TENANT}{rest}")
@@ -92,4 +94,71 @@ async fn deletion_needs_the_name_and_retires_the_id() {
     node.run(OWN_TENANT, Command::DeleteTenant);
     let state = node.node.state.read();
     assert!(state.tenant(OWN_TENANT).is_none() && state.tenant(OTHER_TENANT).is_some());
+}
+
+#[tokio::test]
+async fn deletion_leaves_nothing_of_the_tenant_in_the_metadata() {
+    let node = TestNode::new(super::features()).await;
+    node.session_with_role("owner").await;
+    let key = node.api_key(&Permission::ALL).await;
+    node.admin("PUT", &path("/quotas"), Some(json!({"agents": 9})))
+        .await
+        .ok();
+    node.admin("DELETE", &path("?confirm=a%20tenant"), None).await.ok();
+    assert_eq!(node.get(&path(""), &key).await.status, 401);
+
+    let mut metadata = (*node.node.metadata()).clone();
+    // A provisioning request that was in flight during the deletion.
+    metadata.apply(MetadataCommand::PutMember {
+        tenant: OWN_TENANT,
+        agent: AgentId(1),
+        disabled: None,
+        external_id: Some(Some("ann".to_owned())),
+    });
+    assert!(metadata.deleted.remove(&OWN_TENANT).is_some());
+    let remaining = format!("{metadata:?}");
+    assert!(remaining.contains(&format!("{OTHER_TENANT:?}")));
+    assert!(!remaining.contains(&format!("{OWN_TENANT:?}")), "{remaining}");
+}
+
+#[tokio::test]
+async fn a_legal_hold_prevents_deletion() {
+    let node = TestNode::new(super::features()).await;
+    let hold = format!("/v1/conversations/{}/hold", node.waiting_conversation().await);
+    node.call("PUT", &hold, &supervisor(), json!({"reason": "case 7"}))
+        .await
+        .ok();
+    let deletion = path("?confirm=a%20tenant");
+    assert_eq!(
+        node.admin("DELETE", &deletion, None).await.problem(),
+        (409, "legal_hold")
+    );
+    node.call("DELETE", &hold, &supervisor(), json!(null)).await.ok();
+    node.admin("DELETE", &deletion, None).await.ok();
+}
+
+#[tokio::test]
+async fn revoking_an_api_key_makes_room_in_the_quota() {
+    let node = TestNode::new(super::features()).await;
+    node.admin("PUT", &path("/quotas"), Some(json!({"api_keys": 1})))
+        .await
+        .ok();
+    let create = async |name: &str| {
+        let request = json!({"name": name, "scopes": ["conversations:read"]});
+        node.admin("POST", &path("/api-keys"), Some(request)).await
+    };
+    let first = create("first").await.ok();
+    assert_eq!(create("second").await.problem(), (409, "quota_exceeded"));
+    let first = path(&format!("/api-keys/{}", first["api_key"]["id"].as_str().unwrap()));
+    node.admin("DELETE", &first, None).await.ok();
+    create("second").await.ok();
+}
+
+#[tokio::test]
+async fn only_the_operator_sees_the_shard() {
+    let node = TestNode::new(super::features()).await;
+    assert!(node.admin("GET", &path(""), None).await.ok()["shard"].is_u64());
+    let key = node.api_key(&Permission::ALL).await;
+    let shown = node.get(&path(""), &key).await.ok();
+    assert!(shown["name"].is_string() && shown.get("shard").is_none(), "{shown}");
 }

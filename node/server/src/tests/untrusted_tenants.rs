@@ -140,3 +140,18 @@ async fn a_reserved_key_verifies_only_tokens_for_its_purpose() {
         assert_eq!(node.get("/v1/me", &token).await.status, status, "{purpose}, {role:?}");
     }
 }
+
+#[tokio::test]
+async fn a_password_in_a_mail_server_url_is_refused() {
+    let node = rig().await;
+    for field in ["smtp", "imap"] {
+        let mut account = mailbox("support@shop.example", "smtp://mail.example");
+        account["email"][field] = json!(format!("{field}s://shop:sesame@mail.example"));
+        let response = node.resource("channel", "mail", account).await;
+        assert_eq!(response.status, 422, "{field}");
+        assert!(
+            response.text.contains("name of a secret") && !response.text.contains("sesame"),
+            "{response:?}"
+        );
+    }
+}

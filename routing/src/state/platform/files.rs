@@ -210,7 +210,11 @@ pub(crate) fn release(d: &mut Draft<'_>, files: &[StoredFile]) -> Result<Receipt
 fn discard(d: &mut Draft<'_>, stored: StoredFile) -> Result<(), Rejection> {
     let StoredFile { file, bytes, .. } = stored;
     validate::within("file size in bytes", bytes, limits::FILE_MAX_BYTES)?;
-    free(d, bytes);
+    // Two requests, or the old and the new leader, can both find the file before either has deleted it.
+    if !d.stored().deleted_files.contains(&file) && !d.changes.deleted_files.contains(&file) {
+        d.changes.deleted_files.push(file);
+        free(d, bytes);
+    }
     d.emit(Event::FileRemoved { file, bytes });
     d.emit(Event::FileDeleted(stored));
     Ok(())

@@ -1,6 +1,6 @@
 //! A tenant's rows and the queries on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
@@ -75,6 +75,8 @@ pub(crate) struct TenantRows {
     pub uploads: Arc<BTreeMap<FileId, Upload>>,
     /// The total size in bytes of the tenant's files, including incomplete uploads.
     pub files_bytes: u64,
+    /// The most recently deleted files, oldest first.
+    pub deleted_files: Arc<VecDeque<FileId>>,
     pub quotas: StateQuotas,
     /// Each agent's unread mentions, oldest first.
     pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,

@@ -171,3 +171,29 @@ fn unsupported_version_is_named_in_the_error() {
     let error = State::read(&mut whole.as_slice()).expect_err("refused");
     assert!(error.to_string().contains("version 9"), "{error}");
 }
+
+#[test]
+fn holds_may_exceed_the_size_of_one_frame() {
+    use crate::holds::{Hold, HoldTarget};
+
+    let hold = Hold {
+        // Stands in for a long list of conversations, which is slow to build.
+        reason: "x".repeat(super::FRAME_MAX_BYTES as usize / 2),
+        by: crate::command::Principal::Admin("root".to_owned()),
+        at_ms: 1,
+        customers: std::collections::BTreeSet::new(),
+        conversations: std::collections::BTreeSet::new(),
+    };
+    let holds = [1, 2].map(|id| (HoldTarget::Conversation(crate::ids::ConversationId(id)), hold.clone()));
+    let stored = super::TenantRows {
+        holds: super::Arc::new(holds.into()),
+        ..super::TenantRows::default()
+    };
+    let mut captured = crate::state::State::new().capture();
+    captured.tenants.push((super::TenantId(1), stored));
+    let mut bytes = Vec::new();
+    captured.write(&mut bytes).unwrap();
+    let restored = super::read(&mut &bytes[..]).unwrap();
+    let is_same = restored.tenants[0].1.holds == captured.tenants[0].1.holds;
+    assert!(is_same);
+}

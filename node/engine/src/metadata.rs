@@ -2,6 +2,7 @@
 //! replica placement.
 
 pub mod accounts;
+mod author;
 mod sso;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use self::accounts::{AccountCommand, Accounts};
+pub use self::author::Author;
 pub use self::sso::SsoConfig;
+
+/// The ID under which [`ClusterMetadata::data_keys`] holds the cluster's own key, for data that belongs to no tenant. It
+/// is wrapped and rotated like the others. No tenant can have this ID.
+pub const CLUSTER_KEY_OWNER: TenantId = TenantId(u128::MAX);
 
 /// The maximum number of token keys that a tenant can add. Every node holds all keys in memory.
 pub const TOKEN_KEYS_MAX: usize = 32;
@@ -48,7 +54,7 @@ pub struct ClusterMetadata {
     /// The keys that verify tokens, by tenant and key ID (`kid`). HS256 material is sealed, so read it through
     /// `Unsealer::token_key`.
     pub keys: BTreeMap<(TenantId, String), TenantKey>,
-    /// The key that seals each tenant's secrets.
+    /// The key that seals each tenant's secrets, and the key of [`CLUSTER_KEY_OWNER`].
     pub data_keys: BTreeMap<TenantId, WrappedKey>,
     /// The quotas that the operator has set for individual tenants.
     pub quotas: BTreeMap<TenantId, Quotas>,
@@ -272,7 +278,7 @@ impl ClusterMetadata {
                 MetadataReply::Done
             }
             MetadataCommand::PutDataKey { tenant, key, replaces } => {
-                if !self.tenants.contains_key(&tenant) {
+                if tenant != CLUSTER_KEY_OWNER && !self.tenants.contains_key(&tenant) {
                     return MetadataReply::Refused(Rejection::UnknownTenant);
                 }
                 if self.data_keys.get(&tenant) == replaces.as_ref() {
@@ -393,6 +399,12 @@ impl ClusterMetadata {
     }
 
     fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32) -> MetadataReply {
+        if tenant == CLUSTER_KEY_OWNER {
+            return MetadataReply::Refused(Rejection::Invalid {
+                what: "tenant".into(),
+                why: "this ID is reserved".into(),
+            });
+        }
         if self.deleted.contains_key(&tenant) {
             return MetadataReply::Refused(Rejection::AlreadyExists {
                 what: format!("a deleted tenant with the ID {tenant}"),
@@ -682,7 +694,11 @@ mod tests {
             assert_eq!(*restored.own, *state);
         };
         snapshot(&state);
-        let login = Some(SsoConfig::new(login, protocol::access::Permissions::ALL));
+        let login = Some(SsoConfig::new(
+            login,
+            Author::Operator,
+            protocol::access::Permissions::ALL,
+        ));
         assert_eq!(
             state.apply(MetadataCommand::PutLogin { tenant, login }),
             MetadataReply::Done

@@ -3,6 +3,7 @@
 //! Credentials are stored in the cluster metadata and changed by compare-and-swap, so a link, code or ceremony works
 //! once, whichever node receives it. Only the rate limits are local to a node.
 
+mod email;
 mod invitations;
 mod login;
 mod mail;
@@ -59,6 +60,8 @@ impl Feature for AccountsFeature {
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        invitations::admin_routes().merge(recovery::admin_routes())
+        invitations::admin_routes()
+            .merge(recovery::admin_routes())
+            .merge(email::admin_routes())
     }
 }

@@ -22,8 +22,10 @@
 
 pub mod accounts;
 pub mod api_keys;
+mod author;
 mod feature;
 pub mod scim;
+mod sealed;
 pub mod sessions;
 mod sso;
 pub mod staff_tokens;

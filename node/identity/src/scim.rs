@@ -3,8 +3,8 @@
 //! An identity provider manages a tenant's agents through `/scim/v2/{tenant}/Users`, and its teams through `/Groups`.
 //! A disabled agent's sessions end, and their WebSocket connections close immediately.
 //!
-//! Requests have the permissions of whoever set the SCIM token, and never those of an owner. Attributes that kaiwa does
-//! not store are ignored.
+//! Requests have the current permissions of whoever set the SCIM token, and never those of an owner. Attributes that
+//! kaiwa does not store are ignored.
 
 mod directory;
 mod discovery;
@@ -23,8 +23,9 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 use engine::AppState;
 use engine::http::caller::bearer;
+use engine::metadata::SsoConfig;
 use moka::sync::Cache;
-use protocol::access::Identity;
+use protocol::access::Permission;
 use routing::ids::TenantId;
 use runtime::limits::REQUEST_MAX_BYTES;
 use runtime::metrics;
@@ -41,8 +42,14 @@ type WriteLocks = Cache<TenantId, Arc<Mutex<()>>>;
 /// Returns the router that serves the SCIM API at `/scim/v2/{tenant}` on the public listener.
 pub fn router(state: AppState) -> Router {
     let locks: WriteLocks = Cache::builder().time_to_idle(Duration::from_secs(3_600)).build();
-    let user = get(users::show).put(users::replace).patch(users::patch).delete(users::remove);
-    let group = get(groups::show).put(groups::replace).patch(groups::patch).delete(groups::remove);
+    let user = get(users::show)
+        .put(users::replace)
+        .patch(users::patch)
+        .delete(users::remove);
+    let group = get(groups::show)
+        .put(groups::replace)
+        .patch(groups::patch)
+        .delete(groups::remove);
     let routes = Router::new()
         .route("/ServiceProviderConfig", get(discovery::service_provider_config))
         .route("/ResourceTypes", get(discovery::resource_types))
@@ -62,13 +69,13 @@ pub fn router(state: AppState) -> Router {
     Router::new().nest("/scim/v2/{tenant}", routes)
 }
 
-/// Returns the identity of a request that presents the tenant's SCIM token.
-fn identify(state: &AppState, tenant: &str, token: Option<&str>) -> Option<Identity> {
+/// Returns the tenant and its settings if the request presents the tenant's SCIM token.
+fn identify(state: &AppState, tenant: &str, token: Option<&str>) -> Option<(TenantId, SsoConfig)> {
     let tenant: TenantId = tenant.parse().ok()?;
     let metadata = state.backend.metadata();
     let config = metadata.logins.get(&tenant)?;
     let is_valid = is_same_secret(&hash_token(token?), config.settings.scim_token.as_deref()?);
-    is_valid.then(|| config.delegate(tenant, "scim"))
+    is_valid.then(|| (tenant, config.clone()))
 }
 
 async fn authenticate(
@@ -78,12 +85,22 @@ async fn authenticate(
     next: Next,
 ) -> Response {
     let tenant = path.iter().find(|(name, _)| name == "tenant");
-    let who = tenant.and_then(|(_, tenant)| identify(&state, tenant, bearer(request.headers())));
-    let Some(who) = who else {
+    let found = tenant.and_then(|(_, tenant)| identify(&state, tenant, bearer(request.headers())));
+    let Some((tenant, config)) = found else {
         metrics::auth_failure("provisioning");
         let detail = "the SCIM token is missing or invalid: send it as `Authorization: Bearer …`";
         return ScimError::new(StatusCode::UNAUTHORIZED, None, detail).into_response();
     };
+    let who = match crate::author::delegate(&state, tenant, &config, "scim").await {
+        Ok(who) => who,
+        Err(problem) => return ScimError::from(problem).into_response(),
+    };
+    if !who.has(Permission::SecurityWrite) {
+        metrics::auth_failure("provisioning");
+        let detail =
+            "whoever set the SCIM token no longer has access: save the single sign-on settings with a new token";
+        return ScimError::new(StatusCode::UNAUTHORIZED, None, detail).into_response();
+    }
     if let Err(error) = state.check_request_quota(who.tenant) {
         return ScimError::from(Problem::from(error)).into_response();
     }

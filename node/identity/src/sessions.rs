@@ -4,9 +4,9 @@ pub mod routes;
 
 use std::time::Duration;
 
-use axum::http::{HeaderValue, StatusCode};
 use axum::http::header::USER_AGENT;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode};
 use engine::AppState;
 use engine::http::caller::staff_identity;
 use engine::http::client_address::ClientAddress;
@@ -53,7 +53,7 @@ pub async fn start(
         id,
         agent,
         cookie_hash: TokenHash::of(&value),
-        signing_key: random_secret(),
+        signing_key: state.seal(tenant, &random_secret()).await?,
         method,
         created_at_ms: now_ms,
         expires_at_ms: now_ms.saturating_add(lifetime.as_millis().try_into().unwrap_or(u64::MAX)),

@@ -9,7 +9,7 @@
 //! ordinary session, which never depends on the provider again.
 //!
 //! Whoever saves the settings chooses the provider, and can therefore make it claim anything. A claim thus never
-//! reaches an account or grants a role beyond the permissions of that author.
+//! reaches an account or grants a role beyond the current permissions of that author.
 
 mod attempt;
 mod budget;

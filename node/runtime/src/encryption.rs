@@ -86,16 +86,19 @@ impl DataKey {
         format!("{SEALED_PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
     }
 
+    /// Like [`Self::unseal`], but does not count a failure in the metrics. Use it for values that a client sends, so
+    /// that a forged one raises no alert.
+    pub fn try_unseal(&self, sealed: &str) -> Option<String> {
+        let bytes = URL_SAFE_NO_PAD.decode(sealed.strip_prefix(SEALED_PREFIX)?).ok()?;
+        String::from_utf8(self.cipher.decrypt(self.tenant, &bytes)?).ok()
+    }
+
     /// Decrypts a value from [`Self::seal`].
     ///
     /// # Errors
     /// Returns [`EngineError::Internal`] if the value is damaged or was not sealed with this key.
     pub fn unseal(&self, sealed: &str) -> Result<String, EngineError> {
-        let decrypt = || {
-            let bytes = URL_SAFE_NO_PAD.decode(sealed.strip_prefix(SEALED_PREFIX)?).ok()?;
-            String::from_utf8(self.cipher.decrypt(self.tenant, &bytes)?).ok()
-        };
-        decrypt().ok_or_else(|| {
+        self.try_unseal(sealed).ok_or_else(|| {
             metrics::unseal_failure("corrupt");
             EngineError::Internal(format!("a secret of tenant {} cannot be decrypted", self.tenant))
         })
@@ -231,6 +234,7 @@ mod tests {
         assert_eq!(sealed, key.seal("password"));
         assert_eq!(key.unseal(&sealed).unwrap(), "password");
         assert!(key.unseal("password").is_err());
+        assert_eq!(key.try_unseal("sealed.v1.forged"), None);
         assert!(keyring.data_key(other, &wrapped).is_err());
         let other_key = keyring.data_key(other, &keyring.generate(other)).unwrap();
         assert!(other_key.unseal(&sealed).is_err());

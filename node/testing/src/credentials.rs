@@ -75,7 +75,7 @@ impl TestNode {
             id,
             agent,
             cookie_hash: TokenHash::of(&value),
-            signing_key: random_secret(),
+            signing_key: self.state.seal(tenant, &random_secret()).await.unwrap(),
             method: SignInMethod::Password,
             created_at_ms,
             expires_at_ms: created_at_ms + lifetime_ms,
@@ -89,7 +89,7 @@ impl TestNode {
             agent,
             cookie: format!("{SESSION_COOKIE}={value}"),
             csrf_token: verified.csrf_token(),
-            bearer: verified.issue_token(created_at_ms).unwrap().0,
+            bearer: verified.issue_token(&*self.state.backend, created_at_ms).unwrap().0,
         }
     }
 

@@ -64,8 +64,9 @@ impl VerifiedSession {
     /// Unix milliseconds.
     ///
     /// # Errors
-    /// Returns `internal` (500) if signing fails.
-    pub fn issue_token(&self, now_ms: Millis) -> Result<(String, Millis), Problem> {
+    /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key, and `internal` (500) if signing
+    /// fails.
+    pub fn issue_token(&self, backend: &dyn Backend, now_ms: Millis) -> Result<(String, Millis), Problem> {
         let claims = SessionClaims {
             tenant: self.tenant,
             sub: self.session.agent,
@@ -74,9 +75,16 @@ impl VerifiedSession {
         };
         let mut header = Header::new(Algorithm::HS256);
         header.typ = Some(SESSION_TOKEN_TYPE.to_owned());
-        let key = EncodingKey::from_secret(self.session.signing_key.as_bytes());
+        let key = EncodingKey::from_secret(self.signing_key(backend)?.as_bytes());
         let token = jsonwebtoken::encode(&header, &claims, &key).map_err(|_| Problem::internal())?;
         Ok((token, claims.exp * 1_000))
+    }
+
+    fn signing_key(&self, backend: &dyn Backend) -> Result<String, Problem> {
+        Ok(backend
+            .unsealer()
+            .data_key(self.tenant)?
+            .unseal(&self.session.signing_key)?)
     }
 }
 
@@ -147,7 +155,11 @@ pub fn local_session(
     Ok(VerifiedSession { tenant, session })
 }
 
-async fn live_session(
+/// Like [`local_session`], but refreshes the metadata if this node does not know the session.
+///
+/// # Errors
+/// Returns `session_expired` (401) if the session has ended, and 503 if that cannot be determined.
+pub async fn live_session(
     backend: &dyn Backend,
     tenant: TenantId,
     id: SessionId,
@@ -178,7 +190,8 @@ fn session_of_cookie(value: &str) -> Option<(TenantId, SessionId)> {
 /// Verifies a token from [`VerifiedSession::issue_token`].
 ///
 /// # Errors
-/// Returns `session_expired`, `token_expired` or `token_invalid` (401), and 503 if the session cannot be looked up.
+/// Returns `session_expired`, `token_expired` or `token_invalid` (401), and 503 if the session cannot be looked up
+/// or its key cannot be decrypted.
 pub async fn verify_session_token(
     backend: &dyn Backend,
     token: &str,
@@ -187,7 +200,7 @@ pub async fn verify_session_token(
     // The claims select the key, and are trusted only after that key has verified them.
     let claims = unverified_claims(token).ok_or_else(invalid_token)?;
     let verified = live_session(backend, claims.tenant, claims.sid, now_ms).await?;
-    let key = DecodingKey::from_secret(verified.session.signing_key.as_bytes());
+    let key = DecodingKey::from_secret(verified.signing_key(backend)?.as_bytes());
     let mut validation = Validation::new(Algorithm::HS256);
     // The expiry is compared with the cluster's clock below, not with this machine's.
     validation.validate_exp = false;

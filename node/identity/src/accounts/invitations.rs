@@ -79,7 +79,7 @@ fn missing(field: &str) -> Problem {
     Problem::invalid("missing_field", format!("/{field}"), format!("`{field}` is required"))
 }
 
-fn valid_email(email: &str) -> Result<String, Problem> {
+pub(super) fn valid_email(email: &str) -> Result<String, Problem> {
     let email = email.trim();
     if email.len() > EMAIL_MAX_BYTES || email.parse::<lettre::Address>().is_err() {
         return Err(Problem::invalid(
@@ -218,7 +218,8 @@ async fn issue(
     delivery: LinkDelivery,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
-    let (token, record) = tokens::generate(by.tenant, TokenPurpose::Invitation);
+    let (token, mut record) = tokens::generate(by.tenant, TokenPurpose::Invitation);
+    record.author = Some(crate::author::of(state, by)?);
     state.audit_change(by, "invite", agent).await?;
     let store = |account: &mut Account| {
         if has_credential(account) {
@@ -444,7 +445,8 @@ struct InvitationAcceptance {
 /// Accepts an invitation, sets the password and signs in.
 ///
 /// # Errors
-/// Returns 401 `token_invalid` if the invitation is not valid, and 422 `weak_password` if the password is too weak.
+/// Returns 401 `token_invalid` if the invitation is not valid, 422 `weak_password` if the password is too weak, and 409
+/// `already_exists` if a name is taken.
 #[utoipa::path(
     post, path = "/v1/invitations/accept", tag = "accounts", request_body = InvitationAcceptance,
     extensions(("x-permission" = json!("public"))),
@@ -507,6 +509,15 @@ async fn apply_names(
         if name.len() > NAME_MAX_BYTES {
             let detail = format!("the workspace name must be at most {NAME_MAX_BYTES} bytes long");
             return Err(Problem::invalid("invalid", "/workspace", detail));
+        }
+        // People sign in with the name, which stops working for both workspaces if it is ambiguous.
+        let metadata = state.backend.metadata();
+        let is_taken = metadata
+            .tenants
+            .values()
+            .any(|other| other.tenant != tenant && other.name.eq_ignore_ascii_case(name));
+        if is_taken && *name != workspace_name(state, tenant) {
+            return Err(already_exists("another workspace has this name"));
         }
         let RequestKey { instance, number } = RequestKey::own();
         state

@@ -131,6 +131,14 @@ pub(super) fn audit_failure(state: &AppState, person: Person, method: &'static s
     });
 }
 
+/// Returns whether the credentials of `checked` are still those of `current`.
+fn keeps_credentials(checked: &Account, current: &Account) -> bool {
+    let is_kept = |id: &str| current.passkeys.iter().any(|passkey| passkey.id == id);
+    current.password_hash == checked.password_hash
+        && current.totp_secret == checked.totp_secret
+        && checked.passkeys.iter().all(|passkey| is_kept(&passkey.id))
+}
+
 /// Starts a session, and returns the response that sets its cookie. `account` is the state in which the person's
 /// credentials were checked.
 pub(super) async fn start_session(
@@ -145,8 +153,8 @@ pub(super) async fn start_session(
     let cookie = header.to_str().ok().and_then(|text| Cookie::parse(text).ok());
     let value = cookie.ok_or_else(Problem::internal)?.value().to_owned();
     let verified = verify_cookie(&*state.backend, &value, now_ms()).await?;
-    // A password change during the check has ended all sessions, except for this one.
-    if account_of(state, person).password_hash != account.password_hash {
+    // A reset changes the account and then ends its sessions. It therefore either ends this one, or is visible here.
+    if !keeps_credentials(account, &account_of(state, person)) {
         state
             .change_accounts(tenant, AccountCommand::EndSession(verified.session.id))
             .await?;
@@ -225,7 +233,12 @@ async fn check_password(state: &AppState, request: &Parts, body: &PasswordSignIn
     });
     throttle.password(body.email.trim(), address, is_familiar)?;
     let stored = found.and_then(|(_, account)| account.password_hash.clone());
-    let is_correct = service(state).hasher.verify(&body.password, stored).await?;
+    let hasher = &service(state).hasher;
+    let is_correct = if is_familiar {
+        hasher.verify(&body.password, stored).await?
+    } else {
+        hasher.verify_unfamiliar(&body.password, stored).await?
+    };
     let (person, account) = found.ok_or_else(invalid_credentials)?;
     if !is_correct {
         audit_failure(state, person, "password", address);

@@ -1,7 +1,8 @@
 //! Passkeys (WebAuthn). They require user verification, so a sign-in with one needs no second factor.
 //!
 //! The state of a registration is stored in the account. A sign-in starts anonymously and must not write to the log, so
-//! the browser carries its state, sealed.
+//! the browser carries its state, sealed with the cluster's own key, because the tenant is unknown until the
+//! authenticator responds.
 
 use axum::Json;
 use axum::extract::State;
@@ -12,9 +13,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
+use engine::metadata::CLUSTER_KEY_OWNER;
 use engine::metadata::accounts::{Account, Passkey, SignInMethod, TokenHash, TokenPurpose};
 use engine::{AppState, Reply};
-use routing::ids::{Millis, TenantId};
+use routing::ids::Millis;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -284,19 +286,6 @@ struct Ceremony {
     authentication: DiscoverableAuthentication,
 }
 
-/// Returns the tenant whose data key seals all sign-in ceremonies. The person's own tenant is unknown until the
-/// authenticator responds, and every node picks the same existing key.
-fn sealing_tenant(state: &AppState) -> Result<TenantId, Problem> {
-    state
-        .backend
-        .metadata()
-        .data_keys
-        .keys()
-        .next()
-        .copied()
-        .ok_or_else(invalid_credentials)
-}
-
 /// A request for a sign-in challenge. It has no fields.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -326,7 +315,7 @@ async fn start_passkey_sign_in(
         authentication,
     };
     let ceremony = serde_json::to_string(&ceremony).map_err(internal)?;
-    let token = state.seal(sealing_tenant(&state)?, &ceremony).await?;
+    let token = state.seal(CLUSTER_KEY_OWNER, &ceremony).await?;
     Ok(private(PasskeyChallenge { token, options }))
 }
 
@@ -361,9 +350,7 @@ async fn sign_in_with_passkey(
 
 /// Decrypts a ceremony that has not expired.
 fn open_ceremony(state: &AppState, token: &str) -> Result<Ceremony, Problem> {
-    // `AppState::unseal` would log a forged token as an internal error.
-    let key = state.backend.unsealer().data_key(sealing_tenant(state)?)?;
-    let text = key.unseal(token).map_err(|_| tokens::invalid())?;
+    let text = crate::sealed::open(state, CLUSTER_KEY_OWNER, token).ok_or_else(tokens::invalid)?;
     let ceremony = serde_json::from_str::<Ceremony>(&text).ok();
     let ceremony = ceremony.filter(|ceremony| now_ms().abs_diff(ceremony.started_at_ms) < CEREMONY_TTL_MS);
     ceremony.ok_or_else(tokens::invalid)
@@ -385,13 +372,13 @@ fn owner_of(state: &AppState, handle: Uuid, id: &str) -> Option<Person> {
 async fn check_passkey(state: &AppState, request: &Parts, body: PasskeySignIn) -> Result<Response, Problem> {
     let address = admit(state, request)?;
     let party = relying_party(state)?;
+    state.backend.refresh_metadata().await?;
     let ceremony = open_ceremony(state, &body.token)?;
     let response: PublicKeyCredential = serde_json::from_value(body.credential).map_err(|_| invalid_credentials())?;
     let (handle, id) = party
         .identify_discoverable_authentication(&response)
         .map_err(|_| invalid_credentials())?;
     let id = URL_SAFE_NO_PAD.encode(id);
-    state.backend.refresh_metadata().await?;
     let person = owner_of(state, handle, &id).ok_or_else(invalid_credentials)?;
     let verify = |account: &mut Account| -> Result<Account, Problem> {
         let passkey = account

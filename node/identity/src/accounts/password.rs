@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use icu_normalizer::ComposingNormalizerBorrowed;
 use runtime::metrics;
 use runtime::problem::Problem;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const MIN_CHARS: usize = 10;
 const MAX_CHARS: usize = 256;
@@ -24,13 +24,18 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Hashes passwords with Argon2id on blocking threads. The library's defaults are the parameters that OWASP recommends.
 pub(super) struct Hasher {
     permits: Arc<Semaphore>,
+    /// Limits how many checks from unfamiliar addresses compete for `permits`.
+    unfamiliar: Arc<Semaphore>,
 }
 
 impl Hasher {
     pub(super) fn new() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let permits = Arc::new(Semaphore::new((cores / 2).clamp(1, CONCURRENCY_MAX)));
-        Self { permits }
+        let semaphore = || Arc::new(Semaphore::new((cores / 2).clamp(1, CONCURRENCY_MAX)));
+        Self {
+            permits: semaphore(),
+            unfamiliar: semaphore(),
+        }
     }
 
     /// Checks the strength of a new password and hashes it. `personal` holds words that make a password easy to guess.
@@ -61,13 +66,15 @@ impl Hasher {
         self.run(work).await
     }
 
+    /// Like [`Self::verify`], but waits in a separate queue first, so that a flood of guesses cannot keep out people at
+    /// their usual address, or those who have a link or a session.
+    pub(super) async fn verify_unfamiliar(&self, password: &str, stored: Option<String>) -> Result<bool, Problem> {
+        let _turn = acquire(&self.unfamiliar).await?;
+        self.verify(password, stored).await
+    }
+
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-        let permit = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.permits).acquire_owned());
-        let Ok(Ok(permit)) = permit.await else {
-            metrics::rate_limited("password_hashing");
-            let detail = "too many passwords are waiting to be checked";
-            return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail));
-        };
+        let permit = acquire(&self.permits).await?;
         // The thread owns the permit, because it keeps running if the client disconnects.
         let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -75,6 +82,15 @@ impl Hasher {
         });
         task.await.map_err(|_| Problem::internal())
     }
+}
+
+async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> {
+    let permit = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(semaphore).acquire_owned()).await;
+    permit.ok().and_then(Result::ok).ok_or_else(|| {
+        metrics::rate_limited("password_hashing");
+        let detail = "too many passwords are waiting to be checked";
+        Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail)
+    })
 }
 
 /// Applies NFKC, so that a password matches whichever keyboard typed it. Returns `None` if it is too long.
@@ -126,6 +142,19 @@ mod tests {
         );
         assert!(!hasher.verify("plum tractor 48 velvet", Some(stored)).await.unwrap());
         assert!(!hasher.verify("plum tractor 47 velvet", None).await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_flood_from_unfamiliar_addresses_does_not_delay_other_checks() {
+        let (hasher, mut flood) = (Arc::new(Hasher::new()), tokio::task::JoinSet::new());
+        for _ in 0..200 {
+            let hasher = Arc::clone(&hasher);
+            flood.spawn(async move { hasher.verify_unfamiliar("guess", None).await.is_ok() });
+        }
+        assert!(flood.join_next().await.unwrap().unwrap());
+        hasher.verify("plum tractor 47 velvet", None).await.unwrap();
+        while flood.try_join_next().is_some() {}
+        assert!(flood.len() > 100);
     }
 
     #[tokio::test]

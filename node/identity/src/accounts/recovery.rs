@@ -229,7 +229,8 @@ async fn create_password_reset_link(
     let by = admin.within(tenant);
     let account = recoverable(&state, &by, agent).await?;
     state.audit_change(&by, "create_password_reset_link", agent).await?;
-    let (token, record) = tokens::generate(tenant, TokenPurpose::PasswordReset);
+    let (token, mut record) = tokens::generate(tenant, TokenPurpose::PasswordReset);
+    record.author = Some(crate::author::of(&state, &by)?);
     let store = |account: &mut Account| {
         account.clear_tokens(TokenPurpose::PasswordReset);
         account.add_token(record.clone(), now_ms());

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use engine::http::client_address::ClientAddress;
 use engine::http::session_cookie::require_same_origin;
 use engine::metadata::ClusterMetadata;
-use engine::metadata::accounts::Account;
+use engine::metadata::accounts::{Account, SignInMethod};
 use engine::service::credentials::live_session;
 use engine::{AppState, query};
 use protocol::access::Identity;
@@ -241,11 +241,10 @@ pub(super) async fn reauthenticate(
     let Some(password) = password else {
         let id = identity.session.ok_or_else(Problem::internal)?;
         let current = live_session(&*state.backend, person.0, id, now_ms()).await?;
-        if now_ms().saturating_sub(current.session.created_at_ms) > RECENT_SIGN_IN_MS {
-            return Err(Problem::unprocessable(
-                "password_required",
-                "enter your password, or sign in again",
-            ));
+        let is_recent = now_ms().saturating_sub(current.session.created_at_ms) <= RECENT_SIGN_IN_MS;
+        // Whoever controls the identity provider must not be able to add a credential that outlasts the link.
+        if !is_recent || current.session.method == SignInMethod::Sso {
+            return Err(Problem::unprocessable("password_required", "enter your password"));
         }
         return Ok((person, account));
     };

@@ -1,4 +1,5 @@
 mod authenticator;
+mod takeover;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -424,7 +425,8 @@ async fn reset_links_are_emailed_and_a_failed_invitation_email_is_reported() {
 #[tokio::test]
 async fn a_passkey_signs_in_once_per_challenge_until_it_is_removed() {
     let node = node_with_account().await;
-    node.state.seal(OWN_TENANT, "creates the data key").await.unwrap();
+    // Only the cluster's first challenge writes to the log, to create its key.
+    anonymous(&node, "/v1/login/passkey/options", json!({})).await.ok();
     let bearer = node.session(AIKO).await.bearer;
     let challenge = node.post("/v1/me/passkeys/options", &bearer, json!({})).await.ok();
     let (authenticator, credential) = Authenticator::create(&challenge["options"]);

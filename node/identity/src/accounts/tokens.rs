@@ -1,7 +1,10 @@
 //! One-time tokens for links and unfinished sign-ins. A token is `TENANT.SECRET`, and only its hash is stored.
 
 use engine::AppState;
+use engine::metadata::Author;
 use engine::metadata::accounts::{Account, OneTimeToken, TokenHash, TokenPurpose};
+use engine::service::members::check_can_manage;
+use protocol::access::Permission;
 use routing::ids::{AgentId, Millis, TenantId};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -23,6 +26,7 @@ pub(super) fn generate(tenant: TenantId, purpose: TokenPurpose) -> (String, OneT
         hash: TokenHash::of(&token),
         expires_at_ms: now_ms() + ttl_ms,
         state: None,
+        author: None,
     };
     (token, record)
 }
@@ -50,11 +54,26 @@ pub(super) async fn holder(state: &AppState, purpose: TokenPurpose, token: &str)
     state.backend.refresh_metadata().await?;
     let (metadata, hash) = (state.backend.metadata(), TokenHash::of(token));
     let (agent, account) = metadata.accounts.by_token(tenant, &hash).ok_or_else(invalid)?;
-    if account.token(purpose, &hash, now_ms()).is_none() || metadata.is_disabled(tenant, agent) {
+    let record = account.token(purpose, &hash, now_ms()).ok_or_else(invalid)?;
+    if metadata.is_disabled(tenant, agent) {
         return Err(invalid());
+    }
+    if let Some(author) = record.author {
+        check_author(state, tenant, author, agent).await?;
     }
     let account = account.clone();
     Ok(Holder { tenant, agent, account })
+}
+
+/// Checks that the author of a link could still create it. They have seen the link, and since then they may have left,
+/// or its holder may have been promoted above them.
+async fn check_author(state: &AppState, tenant: TenantId, author: Author, agent: AgentId) -> Result<(), Problem> {
+    let by = crate::author::current(state, tenant, author).await?;
+    let by = by.filter(|by| by.has(Permission::MembersWrite)).ok_or_else(invalid)?;
+    match check_can_manage(state, &by, agent).await {
+        Err(problem) if problem.status == 403 => Err(invalid()),
+        outcome => outcome,
+    }
 }
 
 /// Uses up a token.

@@ -73,7 +73,10 @@ impl Directory {
     }
 
     pub(super) fn find_user(&self, id: &str) -> ScimResult<(AgentId, &AgentSettings)> {
-        let found = id.parse::<AgentId>().ok().and_then(|agent| self.agents.get_key_value(&agent));
+        let found = id
+            .parse::<AgentId>()
+            .ok()
+            .and_then(|agent| self.agents.get_key_value(&agent));
         let (agent, settings) = found.ok_or_else(|| ScimError::not_found("user"))?;
         Ok((*agent, &**settings))
     }
@@ -84,7 +87,10 @@ impl Directory {
     }
 
     pub(super) fn members(&self, group: &Group) -> Vec<AgentId> {
-        let members = self.agents.iter().filter(|(_, settings)| settings.teams.contains(&group.name));
+        let members = self
+            .agents
+            .iter()
+            .filter(|(_, settings)| settings.teams.contains(&group.name));
         members.map(|(agent, _)| *agent).collect()
     }
 

@@ -51,13 +51,15 @@ fn attribute(name: &str, description: &str, overrides: Value) -> Value {
 fn all_schemas(context: &Context) -> [Value; 2] {
     let unique = || json!({"required": true, "uniqueness": "server"});
     let read_only = || json!({"mutability": "readOnly"});
-    let list = |mutability: &str, parts: &[Value]| {
-        json!({"type": "complex", "multiValued": true, "mutability": mutability, "subAttributes": parts})
-    };
+    let list = |mutability: &str, parts: &[Value]| json!({"type": "complex", "multiValued": true, "mutability": mutability, "subAttributes": parts});
     let email = [
         attribute("value", "The email address", json!({})),
         attribute("type", "Always `work`", read_only()),
-        attribute("primary", "Always true", json!({"type": "boolean", "mutability": "readOnly"})),
+        attribute(
+            "primary",
+            "Always true",
+            json!({"type": "boolean", "mutability": "readOnly"}),
+        ),
     ];
     let membership = [
         attribute("value", "The group's ID", read_only()),
@@ -65,12 +67,20 @@ fn all_schemas(context: &Context) -> [Value; 2] {
     ];
     let member = [
         attribute("value", "The user's ID", json!({"caseExact": true})),
-        attribute("$ref", "The user's URL", json!({"type": "reference", "referenceTypes": ["User"]})),
+        attribute(
+            "$ref",
+            "The user's URL",
+            json!({"type": "reference", "referenceTypes": ["User"]}),
+        ),
     ];
     let user = vec![
         attribute("userName", "The agent's name in the tenant", unique()),
         attribute("active", "Whether the agent is enabled", json!({"type": "boolean"})),
-        attribute("emails", "The account's address. Only one is stored.", list("readWrite", &email)),
+        attribute(
+            "emails",
+            "The account's address. Only one is stored.",
+            list("readWrite", &email),
+        ),
         attribute("groups", "The agent's teams", list("readOnly", &membership)),
     ];
     let group = vec![
@@ -88,7 +98,10 @@ fn all_schemas(context: &Context) -> [Value; 2] {
 
 fn find(all: &[Value], id: &str, what: &str) -> ScimResult {
     let found = all.iter().find(|one| one["id"] == id);
-    Ok(respond(StatusCode::OK, found.ok_or_else(|| ScimError::not_found(what))?))
+    Ok(respond(
+        StatusCode::OK,
+        found.ok_or_else(|| ScimError::not_found(what))?,
+    ))
 }
 
 pub(super) async fn resource_types(Extension(context): Extension<Context>) -> Response {
@@ -96,7 +109,10 @@ pub(super) async fn resource_types(Extension(context): Extension<Context>) -> Re
     page(&all, all.len(), 1)
 }
 
-pub(super) async fn resource_type(Extension(context): Extension<Context>, Path((_, id)): Path<(String, String)>) -> ScimResult {
+pub(super) async fn resource_type(
+    Extension(context): Extension<Context>,
+    Path((_, id)): Path<(String, String)>,
+) -> ScimResult {
     find(&all_resource_types(&context), &id, "resource type")
 }
 
@@ -105,6 +121,9 @@ pub(super) async fn schemas(Extension(context): Extension<Context>) -> Response 
     page(&all, all.len(), 1)
 }
 
-pub(super) async fn schema(Extension(context): Extension<Context>, Path((_, id)): Path<(String, String)>) -> ScimResult {
+pub(super) async fn schema(
+    Extension(context): Extension<Context>,
+    Path((_, id)): Path<(String, String)>,
+) -> ScimResult {
     find(&all_schemas(&context), &id, "schema")
 }

@@ -49,7 +49,9 @@ impl Attributes {
     fn change_members(&mut self, operation: &Operation) -> ScimResult<()> {
         let mut listed = BTreeSet::new();
         for member in values(&operation.value) {
-            let id = field(member, "value").as_str().and_then(|id| id.parse::<AgentId>().ok());
+            let id = field(member, "value")
+                .as_str()
+                .and_then(|id| id.parse::<AgentId>().ok());
             listed.insert(id.ok_or_else(|| ScimError::invalid("the `value` of a member must be the ID of a user"))?);
         }
         match (operation.op, operation.filter()?) {
@@ -61,7 +63,12 @@ impl Attributes {
             (Op::Remove, Some(filter)) if filter.attribute == "value" => {
                 self.members.retain(|member| member.to_string() != filter.value);
             }
-            _ => return Err(ScimError::bad_request("invalidPath", "a filter on `members` can only remove by `value`")),
+            _ => {
+                return Err(ScimError::bad_request(
+                    "invalidPath",
+                    "a filter on `members` can only remove by `value`",
+                ));
+            }
         }
         Ok(())
     }
@@ -118,7 +125,9 @@ async fn set_membership(context: &Context, agent: AgentId, team: &str, is_member
     } else {
         settings.teams.remove(team);
     }
-    let _receipt = state.submit(who, RequestKey::own(), Command::PutAgent { agent, settings }).await?;
+    let _receipt = state
+        .submit(who, RequestKey::own(), Command::PutAgent { agent, settings })
+        .await?;
     Ok(())
 }
 
@@ -127,11 +136,14 @@ async fn save(context: &Context, directory: &Directory, group: &Group, wanted: A
     let is_new = !directory.groups.contains_key(&group.name);
     let is_taken = (directory.groups.values())
         .any(|other| other.name != group.name && is_same_name(other.display_name(), &wanted.display_name));
-    if is_taken && (is_new || group.display_name() != wanted.display_name)
-    {
+    if is_taken && (is_new || group.display_name() != wanted.display_name) {
         return Err(ScimError::not_unique("displayName"));
     }
-    if let Some(unknown) = wanted.members.iter().find(|agent| !directory.agents.contains_key(*agent)) {
+    if let Some(unknown) = wanted
+        .members
+        .iter()
+        .find(|agent| !directory.agents.contains_key(*agent))
+    {
         return Err(ScimError::invalid(format!("the member {unknown} is not a user")));
     }
     let team = Team {
@@ -154,7 +166,10 @@ async fn save(context: &Context, directory: &Directory, group: &Group, wanted: A
         }
     }
     let directory = Directory::load(context).await?;
-    let saved = directory.groups.get(&group.name).ok_or_else(|| ScimError::not_found("group"))?;
+    let saved = directory
+        .groups
+        .get(&group.name)
+        .ok_or_else(|| ScimError::not_found("group"))?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok(respond_located(status, &directory.group(context, saved)))
 }
@@ -215,7 +230,10 @@ pub(super) async fn patch(
     save(&context, &directory, group, wanted).await
 }
 
-pub(super) async fn remove(Extension(context): Extension<Context>, Path((_, id)): Path<(String, String)>) -> ScimResult {
+pub(super) async fn remove(
+    Extension(context): Extension<Context>,
+    Path((_, id)): Path<(String, String)>,
+) -> ScimResult {
     let directory = Directory::load(&context).await?;
     let group = directory.find_group(&id)?;
     let members = directory.members(group);

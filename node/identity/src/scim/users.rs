@@ -57,7 +57,9 @@ impl User {
             }
         }
         if self.name.len() > NAME_MAX_BYTES {
-            return Err(ScimError::invalid(format!("`userName` must be at most {NAME_MAX_BYTES} bytes")));
+            return Err(ScimError::invalid(format!(
+                "`userName` must be at most {NAME_MAX_BYTES} bytes"
+            )));
         }
         Ok(self)
     }
@@ -79,7 +81,14 @@ fn email(value: &Value) -> ScimResult<Option<String>> {
     let Some(chosen) = primary.or(work).or(all.first()) else {
         return Ok(None);
     };
-    match text("emails", if chosen.is_object() { field(chosen, "value") } else { chosen })? {
+    match text(
+        "emails",
+        if chosen.is_object() {
+            field(chosen, "value")
+        } else {
+            chosen
+        },
+    )? {
         Some(address) if address.parse::<lettre::Address>().is_err() => {
             Err(ScimError::invalid("`emails` must contain a valid email address"))
         }
@@ -133,12 +142,7 @@ async fn save(
     if before.email != after.email {
         state.audit_change(who, "change_email", agent).await?;
         let update = state.update_account(who.tenant, agent, |account| {
-            if !after.email.as_deref().is_some_and(|email| account.has_email(email)) {
-                account.email_verified = false;
-                // Links that were sent to the old address must stop working.
-                account.tokens.clear();
-            }
-            account.email.clone_from(&after.email);
+            account.set_email(after.email.clone());
             Ok(())
         });
         update.await?;
@@ -146,7 +150,13 @@ async fn save(
     Ok(())
 }
 
-fn check_unique(context: &Context, directory: &Directory, agent: AgentId, before: &User, after: &User) -> ScimResult<()> {
+fn check_unique(
+    context: &Context,
+    directory: &Directory,
+    agent: AgentId,
+    before: &User,
+    after: &User,
+) -> ScimResult<()> {
     let mut others = directory.agents.iter().filter(|(other, _)| **other != agent);
     if before.name != after.name && others.any(|(_, other)| is_same_name(&other.name, &after.name)) {
         return Err(ScimError::not_unique("userName"));
@@ -186,7 +196,10 @@ pub(super) async fn create(Extension(context): Extension<Context>, body: String)
     let settings: AgentSettings = AgentBody::default().into();
     let directory = Directory::load(&context).await?;
     save(&context, &directory, (agent, &settings), (&User::default(), &user)).await?;
-    Ok(respond_located(StatusCode::CREATED, &render(&context, &agent.to_string()).await?))
+    Ok(respond_located(
+        StatusCode::CREATED,
+        &render(&context, &agent.to_string()).await?,
+    ))
 }
 
 pub(super) async fn replace(
@@ -197,8 +210,9 @@ pub(super) async fn replace(
     let directory = Directory::load(&context).await?;
     let (agent, settings) = directory.find_user(&id)?;
     let before = User::current(&context, agent, settings);
-    // `PUT` resets omitted attributes, except for an address that may come from an invitation.
+    // `PUT` resets omitted attributes, except for an address that may come from an invitation, and a deactivation.
     let reset = User {
+        disabled: before.disabled,
         email: before.email.clone(),
         ..User::default()
     };
@@ -222,7 +236,10 @@ pub(super) async fn patch(
 
 /// Disables and then deletes an agent. An agent who still has conversations is only disabled, and the response is 409
 /// so that the identity provider retries later.
-pub(super) async fn remove(Extension(context): Extension<Context>, Path((_, id)): Path<(String, String)>) -> ScimResult {
+pub(super) async fn remove(
+    Extension(context): Extension<Context>,
+    Path((_, id)): Path<(String, String)>,
+) -> ScimResult {
     let Context { state, who } = &context;
     let directory = Directory::load(&context).await?;
     let (agent, _) = directory.find_user(&id)?;
@@ -260,14 +277,24 @@ mod tests {
         ] {
             assert!(patched(operation).unwrap().disabled);
         }
-        assert_eq!(patched(json!({"op": "replace", "path": "active", "value": "perhaps"})), None);
+        assert_eq!(
+            patched(json!({"op": "replace", "path": "active", "value": "perhaps"})),
+            None
+        );
         assert_eq!(patched(json!({"op": "remove", "path": "userName"})), None);
     }
 
     #[test]
     fn only_the_work_address_is_stored() {
-        let address = |path: &str| patched(json!({"op": "Add", "path": path, "value": "ann@example.org"})).unwrap().email;
-        assert_eq!(address(r#"emails[type eq "work"].value"#).as_deref(), Some("ann@example.org"));
+        let address = |path: &str| {
+            patched(json!({"op": "Add", "path": path, "value": "ann@example.org"}))
+                .unwrap()
+                .email
+        };
+        assert_eq!(
+            address(r#"emails[type eq "work"].value"#).as_deref(),
+            Some("ann@example.org")
+        );
         assert_eq!(address(r#"emails[type eq "home"].value"#), None);
         assert_eq!(address(r#"emails[type eq "work"].display"#), None);
     }

@@ -119,7 +119,9 @@ pub(super) fn values(value: &Value) -> &[Value] {
 
 /// Reads a boolean, which Entra ID encodes as a string.
 pub(super) fn boolean(value: &Value) -> Option<bool> {
-    value.as_bool().or_else(|| value.as_str()?.to_ascii_lowercase().parse().ok())
+    value
+        .as_bool()
+        .or_else(|| value.as_str()?.to_ascii_lowercase().parse().ok())
 }
 
 /// Reads a string attribute. Null and the empty string mean that it has no value.
@@ -127,7 +129,9 @@ pub(super) fn text(name: &str, value: &Value) -> ScimResult<Option<String>> {
     match value {
         Value::Null => Ok(None),
         Value::String(text) if text.len() <= TEXT_MAX_BYTES => Ok(Some(text.clone()).filter(|text| !text.is_empty())),
-        _ => Err(ScimError::invalid(format!("`{name}` must be a string of at most {TEXT_MAX_BYTES} bytes"))),
+        _ => Err(ScimError::invalid(format!(
+            "`{name}` must be a string of at most {TEXT_MAX_BYTES} bytes"
+        ))),
     }
 }
 
@@ -219,11 +223,18 @@ impl Params {
 
     /// Keeps the requested attributes. `id` and `schemas` are always included.
     pub(super) fn project(&self, mut resource: Value) -> Value {
-        let lists = |names: &str, name: &str| names.split(',').any(|path| attribute_of(path).eq_ignore_ascii_case(name));
+        let lists = |names: &str, name: &str| {
+            names
+                .split(',')
+                .any(|path| attribute_of(path).eq_ignore_ascii_case(name))
+        };
         if let Some(fields) = resource.as_object_mut() {
             fields.retain(|name, _| {
                 let is_included = self.attributes.as_deref().is_none_or(|names| lists(names, name));
-                let is_excluded = self.excluded_attributes.as_deref().is_some_and(|names| lists(names, name));
+                let is_excluded = self
+                    .excluded_attributes
+                    .as_deref()
+                    .is_some_and(|names| lists(names, name));
                 ["id", "schemas"].contains(&name.as_str()) || (is_included && !is_excluded)
             });
         }
@@ -296,12 +307,19 @@ impl Operation {
                 Some("add") => Op::Add,
                 Some("replace") => Op::Replace,
                 Some("remove") => Op::Remove,
-                _ => return Err(ScimError::bad_request("invalidSyntax", "`op` must be `add`, `replace` or `remove`")),
+                _ => {
+                    return Err(ScimError::bad_request(
+                        "invalidSyntax",
+                        "`op` must be `add`, `replace` or `remove`",
+                    ));
+                }
             };
             let value = field(operation, "value");
             match field(operation, "path").as_str() {
                 Some(path) => operations.push(Self::new(op, path, value)),
-                None if op == Op::Remove => return Err(ScimError::bad_request("noTarget", "`remove` requires a `path`")),
+                None if op == Op::Remove => {
+                    return Err(ScimError::bad_request("noTarget", "`remove` requires a `path`"));
+                }
                 None => operations.extend(Self::for_each_attribute(op, value)),
             }
         }
@@ -310,7 +328,11 @@ impl Operation {
 
     /// Returns the attribute's new value, which is null if it is removed.
     pub(super) fn new_value(&self) -> &Value {
-        if self.op == Op::Remove { &Value::Null } else { &self.value }
+        if self.op == Op::Remove {
+            &Value::Null
+        } else {
+            &self.value
+        }
     }
 
     /// Returns the filter in the path, if it has one.

@@ -142,7 +142,8 @@ pub async fn issue_session_token(
     let id = identity.session.filter(|_| bearer(&headers).is_none());
     let id = id.ok_or_else(|| session_required("send the session cookie, and no bearer token"))?;
     let now_ms = clock::now_ms();
-    let (token, expires_at_ms) = local_session(&*state.backend, identity.tenant, id, now_ms)?.issue_token(now_ms)?;
+    let (token, expires_at_ms) =
+        local_session(&*state.backend, identity.tenant, id, now_ms)?.issue_token(&*state.backend, now_ms)?;
     let body = SessionToken { token, expires_at_ms };
     Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }

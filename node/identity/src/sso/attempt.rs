@@ -58,12 +58,14 @@ impl Attempt {
 
     /// Decrypts a value from [`read_cookie`].
     pub(super) fn unseal(state: &AppState, tenant: TenantId, sealed: &str) -> Option<Self> {
-        serde_json::from_str(&state.unseal(tenant, sealed).ok()?).ok()
+        serde_json::from_str(&crate::sealed::open(state, tenant, sealed)?).ok()
     }
 
     /// Returns whether the attempt is current, and a callback with this `state` parameter belongs to it.
     pub(super) fn matches(&self, login: &Login, state: &str) -> bool {
-        is_same_secret(state, &self.state) && self.provider == fingerprint(login) && clock::now_ms() < self.expires_at_ms
+        is_same_secret(state, &self.state)
+            && self.provider == fingerprint(login)
+            && clock::now_ms() < self.expires_at_ms
     }
 }
 
@@ -112,7 +114,13 @@ mod tests {
     #[test]
     fn return_to_stays_on_this_site() {
         assert!(is_local_path("/console?page=agents#top"));
-        for other in ["", "https://example.net", "//example.net", "/\\example.net", "/\t/example.net"] {
+        for other in [
+            "",
+            "https://example.net",
+            "//example.net",
+            "/\\example.net",
+            "/\t/example.net",
+        ] {
             assert!(!is_local_path(other), "{other:?}");
         }
     }

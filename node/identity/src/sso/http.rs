@@ -31,7 +31,12 @@ impl HttpClient {
             return Err(EgressError::Invalid(reason.to_owned()));
         }
         let request = self.egress.request(parts.method, &parts.uri.to_string())?;
-        let received = request.headers(parts.headers).body(body).timeout(TIMEOUT).send().await?;
+        let received = request
+            .headers(parts.headers)
+            .body(body)
+            .timeout(TIMEOUT)
+            .send()
+            .await?;
         let (status, headers) = (received.status(), received.headers().clone());
         let body = read_limited(received, RESPONSE_MAX_BYTES).await;
         let mut response = HttpResponse::new(body.map_err(EgressError::NoResponse)?);

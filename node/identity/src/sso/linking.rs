@@ -2,7 +2,6 @@
 
 use engine::AppState;
 use engine::http::caller::staff_identity;
-use engine::metadata::SsoConfig;
 use engine::metadata::accounts::SsoBinding;
 use engine::query;
 use engine::service::request_key::RequestKey;
@@ -33,11 +32,11 @@ impl<'a> Admission<'a> {
     /// Checks the user's email address and groups.
     pub(super) fn new(
         state: &'a AppState,
-        tenant: TenantId,
-        config: &'a SsoConfig,
+        login: &'a Login,
+        delegate: Identity,
         user: &'a User,
     ) -> Result<Self, SsoError> {
-        let login = &config.settings;
+        let tenant = delegate.tenant;
         let needs_external_id = match user.claims.get("email_verified") {
             _ if !login.matches_email() => false,
             // Some providers encode booleans as strings.
@@ -49,7 +48,7 @@ impl<'a> Admission<'a> {
             state,
             tenant,
             login,
-            delegate: config.delegate(tenant, "sso"),
+            delegate,
             user,
             binding: SsoBinding {
                 issuer: login.issuer.clone(),
@@ -120,7 +119,9 @@ impl<'a> Admission<'a> {
             Err(SsoError::AlreadyLinked | SsoError::LinkRequired | SsoError::EmailUnverified) => "refuse_sso",
             Err(error) => return Err(error.clone()),
         };
-        self.state.audit_change(&self.delegate, action, self.record(agent)).await?;
+        self.state
+            .audit_change(&self.delegate, action, self.record(agent))
+            .await?;
         outcome.map(|()| agent)
     }
 
@@ -135,7 +136,9 @@ impl<'a> Admission<'a> {
         }
         let agents = self.state.query(self.tenant, query::Settings).await?.agents;
         let id = value.parse::<AgentId>().ok().filter(|_| !is_email);
-        let exact = agents.iter().find(|(agent, settings)| settings.name == value || Some(*agent) == id);
+        let exact = agents
+            .iter()
+            .find(|(agent, settings)| settings.name == value || Some(*agent) == id);
         // Other claims are case-sensitive, so a different case may be a different user.
         let similar = || {
             let mut all = agents.iter();
@@ -146,7 +149,11 @@ impl<'a> Admission<'a> {
 
     async fn try_link(&self, agent: AgentId) -> Result<(), SsoError> {
         if self.needs_external_id {
-            let claimed = self.login.external_id_claim.as_deref().and_then(|name| self.claim(name));
+            let claimed = self
+                .login
+                .external_id_claim
+                .as_deref()
+                .and_then(|name| self.claim(name));
             let metadata = self.state.backend.metadata();
             let member = metadata.staff.get(&(self.tenant, agent));
             if claimed.is_none() || claimed != member.and_then(|member| member.external_id.as_deref()) {
@@ -154,7 +161,8 @@ impl<'a> Admission<'a> {
             }
         }
         let person = staff_identity(&*self.state.backend, self.tenant, agent).await?;
-        let is_within_reach = self.delegate.includes(person.permissions, &person.queues);
+        let is_within_reach =
+            self.delegate.has(Permission::SecurityWrite) && self.delegate.includes(person.permissions, &person.queues);
         // If single sign-on is required, people cannot use their password to start a session from which to link.
         let overrides_credentials = self.login.required && self.delegate.has(Permission::MembersWrite);
         let update = self.state.update_account(self.tenant, agent, |account| {

@@ -35,7 +35,8 @@ const REFETCH_INTERVAL: Duration = Duration::from_secs(30);
 const CONCURRENT_MAX: usize = 32;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Client = CoreClient<EndpointSet, EndpointNotSet, EndpointNotSet, EndpointNotSet, EndpointMaybeSet, EndpointMaybeSet>;
+type Client =
+    CoreClient<EndpointSet, EndpointNotSet, EndpointNotSet, EndpointNotSet, EndpointMaybeSet, EndpointMaybeSet>;
 
 /// Claims by name. The settings choose which ones matter.
 pub(super) type Claims = Map<String, Value>;
@@ -104,7 +105,9 @@ impl Provider {
             .url();
         // A page navigates to this URL when it links an account, which would run a `javascript:` URL.
         if !matches!(url.scheme(), "https" | "http") {
-            return Err(SsoError::Provider("the authorization endpoint is not an HTTP URL".to_owned()));
+            return Err(SsoError::Provider(
+                "the authorization endpoint is not an HTTP URL".to_owned(),
+            ));
         }
         Ok(url.into())
     }
@@ -131,7 +134,9 @@ impl Provider {
         let mut verified = verify(id_token, &metadata, login, attempt);
         if matches!(
             verified,
-            Err(ClaimsVerificationError::SignatureVerification(SignatureVerificationError::NoMatchingKey))
+            Err(ClaimsVerificationError::SignatureVerification(
+                SignatureVerificationError::NoMatchingKey
+            ))
         ) {
             let metadata = self.metadata(&http, &login.issuer, true).await?;
             verified = verify(id_token, &metadata, login, attempt);
@@ -239,7 +244,9 @@ fn verify(
     }
     match claims.subject().as_str() {
         subject if (1..=255).contains(&subject.len()) => Ok(subject.to_owned()),
-        _ => Err(ClaimsVerificationError::InvalidSubject("it must have 1 to 255 bytes".to_owned())),
+        _ => Err(ClaimsVerificationError::InvalidSubject(
+            "it must have 1 to 255 bytes".to_owned(),
+        )),
     }
 }
 
@@ -287,6 +294,9 @@ mod tests {
         assert!(verified(json!({}), ann.clone()));
         assert!(verified(json!({"email": "ann@example.org"}), ann.clone()));
         assert!(!verified(json!({"email": "eve@example.org"}), ann));
-        assert!(!verified(json!({"email_verified": true}), json!({"email": "eve@example.org"})));
+        assert!(!verified(
+            json!({"email_verified": true}),
+            json!({"email": "eve@example.org"})
+        ));
     }
 }

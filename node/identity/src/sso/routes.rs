@@ -165,7 +165,8 @@ async fn finish(
     let user = provider
         .authenticate(state, (login, secret), &attempt, params.code)
         .await?;
-    let admission = Admission::new(state, tenant, &config, &user)?;
+    let delegate = crate::author::delegate(state, tenant, &config, "sso").await?;
+    let admission = Admission::new(state, login, delegate, &user)?;
     let mut cookies = vec![clear_cookie(state)?];
     if let Some(session) = attempt.link {
         let agent = linking_agent(state, tenant, session, parts).await;

@@ -19,7 +19,9 @@ use utoipa_axum::routes;
 
 /// Returns the admin routes that get, set and remove a tenant's single sign-on configuration.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(get, put, remove)).routes(routes!(unlink))
+    OpenApiRouter::new()
+        .routes(routes!(get, put, remove))
+        .routes(routes!(unlink))
 }
 
 pub(super) fn not_configured() -> Problem {
@@ -60,8 +62,8 @@ async fn get(
 /// Configures single sign-on (SSO) with an OpenID Connect provider.
 ///
 /// Staff then sign in at `/v1/login?workspace=…`. Register `/v1/login/callback` under `auth.public_url` as the redirect
-/// URI with the provider. The provider and the SCIM token are limited to the caller's permissions, and never act on
-/// owners. Changing the issuer ends all sessions that began with single sign-on.
+/// URI with the provider. The provider and the SCIM token are limited to the caller's current permissions, and never
+/// act on owners. Changing the issuer ends all sessions that began with single sign-on.
 ///
 /// # Errors
 /// Returns 403 `forbidden` if the settings would grant more than the caller has, 404 `unknown_tenant` if the tenant
@@ -94,7 +96,11 @@ async fn put(
     login.scim_token = login.scim_token.as_deref().map(hash_token);
     let previous = directory.logins.get(&tenant);
     let is_new_issuer = previous.is_some_and(|previous| previous.settings.issuer != login.issuer);
-    let login = Some(SsoConfig::new(login, author.permissions));
+    let login = Some(SsoConfig::new(
+        login,
+        crate::author::of(&state, &author)?,
+        author.permissions,
+    ));
     state
         .backend
         .update_metadata(MetadataCommand::PutLogin { tenant, login })
@@ -124,7 +130,8 @@ async fn check_grants(state: &AppState, author: &Identity, login: &Login) -> Res
             }
         };
         if !permissions.is_subset(author.permissions.without(Permission::WorkspaceOwn)) {
-            let detail = format!("single sign-on cannot grant `{role}`: it appoints owners, or exceeds your permissions");
+            let detail =
+                format!("single sign-on cannot grant `{role}`: it appoints owners, or exceeds your permissions");
             return Err(Problem::forbidden(detail));
         }
     }

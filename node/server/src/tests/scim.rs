@@ -139,3 +139,14 @@ async fn owners_cannot_be_changed() {
     assert_eq!(members(&scim(&rig, "POST", "Groups", group).await.ok()), json!([AIKO]));
     assert_eq!(scim(&rig, "PUT", &path, before.clone()).await.ok(), before);
 }
+
+#[tokio::test]
+async fn replacing_a_user_without_active_does_not_enable_them() {
+    let rig = set_up().await;
+    let path = format!("Users/{AIKO}");
+    patch(&rig, &path, json!({"op": "replace", "path": "active", "value": false}))
+        .await
+        .ok();
+    let user = scim(&rig, "PUT", &path, json!({"userName": "aiko"})).await.ok();
+    assert_eq!(user["active"], false);
+}

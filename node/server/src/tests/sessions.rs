@@ -177,6 +177,7 @@ async fn of_two_concurrent_redemptions_of_a_token_only_one_succeeds() {
         hash,
         expires_at_ms: 10,
         state: None,
+        author: None,
     };
     let issued = rig.state.update_account(OWN_TENANT, AIKO, |account| {
         account.add_token(token.clone(), 0);

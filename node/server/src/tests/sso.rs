@@ -294,3 +294,24 @@ async fn deactivation_ends_access() {
     assert_eq!(rig.get("/v1/me", token).await.status, 401);
     assert_eq!(refusal(&rig, &provider, &verified("aiko")).await, "sso_no_access");
 }
+
+#[tokio::test]
+async fn the_provider_loses_its_reach_with_the_author_of_the_settings() {
+    let (rig, provider) = (rig().await, Provider::start().await);
+    let (admin, token) = (rig.session_with_role("administrator").await, "p".repeat(40));
+    let settings = Some(provider.settings(&json!({"scim_token": token})));
+    assert_eq!(
+        rig.with_cookie(&admin, "PUT", &path("/login"), settings).await.status,
+        204
+    );
+    let users = format!("/scim/v2/{OWN_TENANT}/Users");
+    rig.get(&users, &token).await.ok();
+    sign_in(&rig, &provider, &verified("aiko")).await.unwrap();
+
+    let disabled = rig.state.update_member((OWN_TENANT, admin.agent), Some(true), None);
+    disabled.await.unwrap();
+    assert_eq!(rig.get(&users, &token).await.status, 401);
+    let unlinked = merged(verified("bert"), &json!({"sub": "second"}));
+    assert_eq!(refusal(&rig, &provider, &unlinked).await, "sso_link_required");
+    sign_in(&rig, &provider, &verified("aiko")).await.unwrap();
+}

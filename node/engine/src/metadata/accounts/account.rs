@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
+use crate::metadata::author::Author;
+
 /// The maximum number of one-time tokens per account and purpose.
 const TOKENS_PER_PURPOSE_MAX: usize = 5;
 
@@ -81,6 +83,15 @@ impl Account {
         self.email.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(email))
     }
 
+    /// Sets the email address. A different address is unverified, and invalidates the links that went to the old one.
+    pub fn set_email(&mut self, email: Option<String>) {
+        if !email.as_deref().is_some_and(|email| self.has_email(email)) {
+            self.email_verified = false;
+            self.tokens.clear();
+        }
+        self.email = email;
+    }
+
     /// Returns the unexpired one-time token with this purpose and hash, without using it up.
     pub fn token(&self, purpose: TokenPurpose, hash: &TokenHash, now_ms: Millis) -> Option<&OneTimeToken> {
         let mut tokens = self.tokens.iter();
@@ -138,6 +149,8 @@ pub struct OneTimeToken {
     pub expires_at_ms: Millis,
     /// Data that only the token's issuer interprets, such as the state of a passkey ceremony.
     pub state: Option<String>,
+    /// Who created the token for the account's owner, or `None` if the owner requested it.
+    pub author: Option<Author>,
 }
 
 /// What a [`OneTimeToken`] allows.

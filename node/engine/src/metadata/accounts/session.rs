@@ -52,7 +52,7 @@ pub struct Session {
     pub agent: AgentId,
     /// The hash of the cookie's value.
     pub cookie_hash: TokenHash,
-    /// The key of the session's bearer tokens and CSRF token. No API returns or changes it.
+    /// The key of the session's bearer tokens and CSRF token, sealed with the tenant's data key. No API returns or changes it.
     pub signing_key: String,
     /// How the person signed in.
     pub method: SignInMethod,

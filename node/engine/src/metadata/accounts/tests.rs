@@ -96,6 +96,7 @@ fn a_one_time_token_works_once_for_its_purpose_until_it_expires() {
         hash,
         expires_at_ms: 10,
         state: None,
+        author: None,
     };
     account.add_token(token, 0);
     assert!(account.take_token(TokenPurpose::PasswordReset, &hash, 0).is_none());

@@ -22,7 +22,7 @@ use routing::ids::{AgentId, TenantId};
 use routing::limits::NAME_MAX_BYTES;
 use routing::roles::OWNER;
 use routing::settings::AgentSettings;
-use runtime::clock::{new_id, now_ms};
+use runtime::clock::new_id;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -88,6 +88,14 @@ const CASES = {
     await tab.sees("hello", "body");
   },
 
+  /** A visitor cannot imitate a messaging provider's reply deadline to take the agent's Send button away. */
+  async workspace_ignores_a_typed_reply_deadline(scene, { visitor, start, workspace }) {
+    const tab = await workspace(await start(await visitor(), "with a deadline", { answer_until_ms: 1 }));
+    await tab.hits("#list li", "with a deadline");
+    await tab.sees("with a deadline", ".entries");
+    await tab.has("the agent can reply", `!document.getElementById("send").hidden`);
+  },
+
   /** An attribute that a customer typed looks different from the same one in a signed token. */
   async workspace_tells_signed_from_typed_attributes(scene, { start, workspace }) {
     const attributes = { verified: "yes", plan: "gold" };

@@ -109,6 +109,8 @@ pub struct StoredFile {
     pub file: FileId,
     /// The number of bytes stored in the cluster, or 0 if the content is in an external file store.
     pub bytes: u64,
+    /// Whether the file counts toward the share of anonymous visitors.
+    pub by_visitor: bool,
 }
 
 impl From<&FileHead> for StoredFile {
@@ -117,6 +119,7 @@ impl From<&FileHead> for StoredFile {
             conversation: head.conversation,
             file: head.file,
             bytes: if head.elsewhere { 0 } else { head.bytes },
+            by_visitor: matches!(&head.by, Principal::Customer(customer) if customer.is_visitor()),
         }
     }
 }

@@ -191,6 +191,8 @@ pub const UPLOADS_PER_VISITOR_MAX: usize = 8;
 pub const VISITOR_UPLOAD_TTL_MS: u64 = 3_600_000;
 /// The maximum number of open conversations of anonymous visitors per tenant.
 pub const VISITOR_CONVERSATIONS_MAX: usize = 50_000;
+/// The divisor for the part of a tenant's storage and open conversations that a flood from strangers cannot take.
+pub const RESERVE_DIVISOR: u64 = 10;
 /// The idle time after which an unfinished upload can be discarded, in milliseconds (one day).
 pub const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
 /// The maximum total size of the files that a tenant stores in the cluster, in bytes (64 GiB).

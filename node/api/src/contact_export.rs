@@ -99,8 +99,26 @@ pub enum ExportedFeedback {
 impl From<FeedbackKind> for ExportedFeedback {
     fn from(feedback: FeedbackKind) -> Self {
         match feedback {
-            FeedbackKind::Survey { survey, rating, nps, comments } => Self::Survey { survey, rating, nps, comments },
-            FeedbackKind::Order { id, thousandths, currency } => Self::Order { id, thousandths, currency },
+            FeedbackKind::Survey {
+                survey,
+                rating,
+                nps,
+                comments,
+            } => Self::Survey {
+                survey,
+                rating,
+                nps,
+                comments,
+            },
+            FeedbackKind::Order {
+                id,
+                thousandths,
+                currency,
+            } => Self::Order {
+                id,
+                thousandths,
+                currency,
+            },
         }
     }
 }
@@ -154,7 +172,9 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
     views.retain(|view| identity.may_see(view));
     // The audit log cannot be erased, so it names the contact's newest conversation instead of the contact.
     let newest = views.last().map(|view| view.conversation.to_string());
-    state.audit_change(identity, "export_contact", newest.unwrap_or_default()).await?;
+    state
+        .audit_change(identity, "export_contact", newest.unwrap_or_default())
+        .await?;
     let (mut conversations, mut remaining) = (Vec::new(), TRANSCRIPTS_MAX_BYTES);
     for view in &views {
         commands::audit_view(&*state.backend, identity, view).await?;

@@ -12,8 +12,8 @@ use utoipa_axum::routes;
 use crate::health::{self, NodeControl};
 use crate::reports::wallboard::WallboardCache;
 use crate::{
-    admin, contact_export, conversations, customers, erasure, handling, holds, me, mentions, messages, openapi, participants, reports,
-    resources, search, snooze, tags,
+    admin, contact_export, conversations, customers, erasure, handling, holds, me, mentions, messages, openapi,
+    participants, reports, resources, search, snooze, tags,
 };
 
 /// The node feature that provides the core REST API.
@@ -61,6 +61,8 @@ impl Feature for ApiFeature {
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin::routes().merge(contact_export::admin_routes()).routes(routes!(health::metrics))
+        admin::routes()
+            .merge(contact_export::admin_routes())
+            .routes(routes!(health::metrics))
     }
 }

@@ -51,7 +51,10 @@ impl Routers {
                 .layer(from_fn_with_state((Arc::new(rules), state.clone()), enforce))
                 .layer(Extension(Arc::new(OpenApiSpec::for_port(features.to_vec(), port))))
                 .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
-                .layer(axum::middleware::from_fn_with_state(state.budgets.clone(), scope_client))
+                .layer(axum::middleware::from_fn_with_state(
+                    state.budgets.clone(),
+                    scope_client,
+                ))
                 .layer(from_fn(record_metrics))
                 .with_state(state.clone())
         };

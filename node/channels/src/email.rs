@@ -2,6 +2,7 @@
 
 mod authentication;
 mod connection;
+mod copied;
 mod headers;
 pub mod imap;
 pub mod inbound;
@@ -30,14 +31,13 @@ use routing::ids::{ConversationId, Seq};
 use routing::limits::ADDRESS_MAX_BYTES;
 use routing::verification::VerificationSource;
 
+pub(crate) use self::copied::MAIL_ID;
 use self::headers::decode_encoded_words;
 use self::smtp::SmtpClient;
 use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
 use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
 
-/// The conversation attribute that holds the `Message-ID` of the latest inbound email.
-pub(crate) const MAIL_ID: &str = "mail_id";
 /// The subject prefixes that email clients add to replies and forwards in various languages, in lowercase.
 const REPLY_PREFIXES: [&str; 14] = [
     "re", "fw", "fwd", "aw", "wg", "sv", "vs", "antw", "tr", "rv", "res", "enc", "返信", "転送",
@@ -104,7 +104,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let mail = MessageParser::default().parse(raw)?;
     let header = |name: &str| header_of(raw, name).unwrap_or_default();
     let text = body_text(&mail);
-    let refers = [header("in-reply-to"), header("references")].join(" ");
+    let refers = references(raw);
     let is_report = header("content-type").to_lowercase().contains("report");
     if sender.is_empty() && is_report {
         // A bounce includes the original email, or at least its headers.
@@ -144,6 +144,9 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     if !id.is_empty() {
         set(MAIL_ID, &id);
     }
+    if let Some(listed) = copied::attribute(mail.cc()) {
+        set(copied::CC, &listed);
+    }
     // Always set the attribute, so that it overwrites the value from the previous email.
     let automatic =
         auto_reply_reason(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
@@ -169,6 +172,12 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         attributes,
         files: attached_files(&mail, raw),
     })))
+}
+
+/// Returns the message IDs that an email refers to, separated by spaces.
+fn references(raw: &[u8]) -> String {
+    let values = ["in-reply-to", "references"].map(|name| header_of(raw, name).unwrap_or_default());
+    values.join(" ")
 }
 
 fn body_text(mail: &mail_parser::Message<'_>) -> String {

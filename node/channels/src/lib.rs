@@ -63,7 +63,7 @@ use routing::command::Command;
 use routing::contacts::ContactUpdate;
 use routing::event::EntryKind;
 use routing::files::ORIGINAL_EMAIL;
-use routing::ids::{Channel, ConversationId, TenantId};
+use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
 use routing::settings::Classification;
 use runtime::cache::ResourceCache;
@@ -100,12 +100,16 @@ pub async fn receive(
     let sender = Sender::of(state, tenant, &channel, &message).await?;
     let customer = sender.customer.clone();
     let identity = Identity::for_customer(tenant, customer.clone());
-    let origin = blocklist::Sender {
-        customer: Some(&customer),
-        channel_address: Some(&address),
-        ip: None,
-    };
-    state.check_sender(tenant, origin).await?;
+    // A blocked contact must not get through by adding `Reply-To` or by omitting authentication.
+    let claimant = CustomerId::of_unverified_address(&channel.0, &address);
+    for contact in [&customer, sender.owner.as_ref().unwrap_or(&customer), &claimant] {
+        let origin = blocklist::Sender {
+            customer: Some(contact),
+            channel_address: Some(&address),
+            ip: None,
+        };
+        state.check_sender(tenant, origin).await?;
+    }
     let mut attributes = message.attributes.clone();
     let name = (message.name.as_deref().or(message.reply_to.as_deref())).unwrap_or(&address);
     attributes.insert(

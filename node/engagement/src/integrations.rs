@@ -173,7 +173,10 @@ pub(crate) async fn customer(
     // An anonymous or unverified ID proves nothing, even if it leads to a contact through a merge.
     let is_linked = found.as_ref().is_some_and(|known| known.customer != view.customer);
     let is_claimed = view.customer.is_unverified() || (view.customer.is_visitor() && is_linked);
-    Ok((customer, is_their_word || is_claimed))
+    // A bot that asks for an address stores whatever the customer answers.
+    let automated = &view.features.automated_attributes;
+    let is_repeated = automated.contains("staff.email") || automated.contains("staff.phone");
+    Ok((customer, is_their_word || is_claimed || is_repeated))
 }
 
 impl IntegrationClient {

@@ -15,6 +15,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::query::{self, FileState};
 use engine::secrets::Unsealer;
+use engine::service::abuse;
 use engine::service::privacy::must_not_be_held;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -29,6 +30,7 @@ use routing::files::{Blob, FileHead, Upload, parts};
 use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, TenantId};
 use routing::limits::{FILE_MAX_BYTES, FILE_PART_MAX_BYTES};
+use runtime::budgets::Budget;
 use runtime::clock;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -620,6 +622,8 @@ pub async fn download(
     let (mut parts, _) = request.into_parts();
     let (tenant, head) = match link {
         Some(link) => {
+            // A link needs no token, so a visitor could otherwise download through it without limit.
+            abuse::charge_address(None, Budget::Requests)?;
             let wrong = || {
                 Problem::unauthenticated(
                     "link_invalid",

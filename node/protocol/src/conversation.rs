@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::{MessageAuthor, Viewer};
-use crate::attribute::origin::{Verification, verification_of};
+use crate::attribute::origin::{Verification, callback_verification, verification_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 
 /// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
@@ -459,6 +459,9 @@ pub struct Conversation {
     /// The address at which the customer asked to be called back, such as a phone number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub callback: Option<String>,
+    /// Whether `callback` is verified, and by what. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub callback_verification: Option<Verification>,
     /// The customer's satisfaction rating, from 1 to 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rating: Option<u8>,
@@ -610,6 +613,8 @@ impl Conversation {
                 .collect(),
             schedule: view.schedule.map(Into::into),
             callback: view.callback.clone(),
+            callback_verification: (view.callback.as_deref().filter(|_| staff))
+                .map(|callback| callback_verification(callback, &view.attributes, &view.features.automated_attributes)),
             rating: view.rating,
             waiting: None,
             // Empty for customers: see `Viewer::conversation`.

@@ -246,6 +246,22 @@ impl AuthenticatedLine {
         Ok(customer)
     }
 
+    /// Fails with `blocked` if a contact that has `number` as a verified address is on the block list.
+    async fn check_owners(&self, number: &str) -> Result<(), Problem> {
+        for channel in [CHANNEL, "sms"] {
+            let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
+            let question = query::ContactsByAddress { channel, address };
+            for owner in self.state.query(self.tenant, question).await? {
+                let sender = Sender {
+                    customer: Some(&owner.customer),
+                    ..Sender::default()
+                };
+                self.state.check_sender(self.tenant, sender).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
         let number = self.number(&report.from);
         // Checked before the lookup below, which would create a contact for a blocked number.
@@ -255,7 +271,10 @@ impl AuthenticatedLine {
         };
         self.state.check_sender(self.tenant, sender).await?;
         let customer = match &number {
-            Some(number) => self.customer(number).await?,
+            Some(number) => {
+                self.check_owners(number).await?;
+                self.customer(number).await?
+            }
             // Each anonymous call gets its own customer, because such callers are unrelated.
             None => generated_customer_id(CHANNEL, &format!("anonymous-{}", report.call)),
         };

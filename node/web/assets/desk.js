@@ -271,7 +271,7 @@ function roleIn(view) {
 function update(known, view) {
   const { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms } = view;
   Object.assign(known, { customer, channel, queue, epoch, phase, deadline_ms, customer_present, callback, attributes, started_at_ms, owner: view.agent });
-  Object.assign(known, { attribute_verification: view.attribute_verification, role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], externalParticipants: view.external_participants });
+  Object.assign(known, { attribute_verification: view.attribute_verification, callback_verification: view.callback_verification, role: roleIn(view), participants: view.participants ?? [], invited: view.invited ?? [], tags: view.tags ?? [], externalParticipants: view.external_participants });
   for (const { reader, seq } of view.read) {
     cameTo(known, reader, seq);
     if (reader.agent === me) known.seen = Math.max(known.seen, seq);
@@ -462,8 +462,10 @@ function showList() {
 }
 
 const typingIn = (known) => (known.typingUntil > performance.now() ? say.writes(titled(known)) : "\u00a0");
+/** The provider's deadline for replies. In a web chat, the attribute can only come from the customer. */
+const replyDeadline = (known) => (known.channel === "web_chat" ? undefined : known.attributes?.answer_until_ms);
 /** The customer's service takes no answer any more. */
-const isTooLate = (known) => known.attributes?.answer_until_ms < connection.now();
+const isTooLate = (known) => replyDeadline(known) < connection.now();
 
 function showTalk() {
   const known = chats.get(chosen);
@@ -473,7 +475,7 @@ function showTalk() {
   if (!known) return;
   $("with").textContent = titled(known);
   const isEnding = known.phase === "wrap_up" && known.deadline_ms;
-  const answerUntil_ms = known.attributes?.answer_until_ms;
+  const answerUntil_ms = replyDeadline(known);
   const isLate = isTooLate(known);
   $("state").textContent = [
     queueName(known.queue),
@@ -482,7 +484,7 @@ function showTalk() {
     answerUntil_ms && (isLate ? say.too_late_to_answer : say.answer_until(moment(answerUntil_ms, say.code))),
     known.customer_present === false && say.is_away,
     known.role && say.you_take_part[known.role],
-    known.callback && say.call_back(known.callback),
+    known.callback && `${say.call_back(known.callback)} (${known.callback_verification?.verified ? say.verified : say.unverified})`,
     ...known.tags.map((tag) => `#${tag}`),
   ].filter(Boolean).join(" · ");
   const can = actions(known);

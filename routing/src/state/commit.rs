@@ -114,6 +114,9 @@ impl Tenant {
         if let Some(bytes) = changes.files_bytes {
             self.stored.files_bytes = bytes;
         }
+        if let Some(bytes) = changes.visitor_files_bytes {
+            self.stored.visitor_files_bytes = bytes;
+        }
         self.update_holds(changes.hold, &events);
         for change in changes.keys {
             self.stored.change_keys(change);

@@ -67,6 +67,8 @@ pub(crate) struct Changes {
     pub(super) uploads: Vec<(FileId, Option<Upload>)>,
     /// The new total size of the tenant's files in bytes, if it changed.
     pub(super) files_bytes: Option<u64>,
+    /// The new total size of the files of anonymous visitors in bytes, if it changed.
+    pub(super) visitor_files_bytes: Option<u64>,
     /// The finished files whose quota was released.
     pub(super) deleted_files: Vec<FileId>,
     pub(super) quotas: Option<crate::quotas::StateQuotas>,

@@ -204,6 +204,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 conversation,
                 file,
                 bytes,
+                by_visitor: false,
             };
             match erased {
                 true => Command::ReleaseFiles { files: vec![file] },

@@ -12,7 +12,7 @@ use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::calendars::prepare;
 use policy::diff::{Change, changes, with_names};
-use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity, lint};
+use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity};
 use policy::settings::PolicyBody;
 use routing::command::Command;
 use routing::ids::TenantId;
@@ -30,6 +30,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::unroutable;
+use crate::cpu_slots::lint;
 use crate::policy_versions::{
     PolicyVersionList, PolicyVersionSummary, PolicyView, current_policy, last_versions, policy, records,
 };
@@ -114,7 +115,7 @@ async fn all_findings(
     policy: &Policy,
     agents: &Agents,
 ) -> Result<Vec<Finding>, Problem> {
-    let mut findings = lint(policy, agents, now_ms());
+    let mut findings = lint(tenant, policy, agents, now_ms()).await?;
     findings.extend(channel_findings(state, tenant, policy, agents).await?);
     Ok(findings)
 }

@@ -14,7 +14,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use policy::calendars::{CalendarError, build, day_starts};
-use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity, lint};
+use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity};
 use protocol::access::Identity;
 use routing::command::Command;
 use routing::ids::{CalendarId, Millis, QueueId, SkillName};
@@ -26,6 +26,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::policy::render_findings;
 use super::unroutable;
+use crate::cpu_slots::lint;
 
 /// The options for saving a single item of the routing policy, such as a queue or a calendar.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
@@ -177,10 +178,10 @@ pub(super) async fn save(
     let now_ms = now_ms();
     let mut after = before.clone();
     part.apply_to(&mut after);
-    let known = lint(&before, &agents, now_ms);
-    let mut findings = lint(&after, &agents, now_ms);
+    let known = lint(identity.tenant, &before, &agents, now_ms).await?;
+    let mut findings = lint(identity.tenant, &after, &agents, now_ms).await?;
     findings.retain(|finding| part.is(&finding.spot.thing) || !known.contains(finding));
-    let alone = lint(&after, &Agents::new(), now_ms);
+    let alone = lint(identity.tenant, &after, &Agents::new(), now_ms).await?;
     if let Some(problem) = part.refusal(&alone, &known).filter(|_| !saving.force) {
         return Err(problem);
     }

@@ -20,16 +20,16 @@ use routing::settings::Policy;
 use runtime::limits::{REPLAY_CONVERSATIONS_MAX, REPLAY_DEADLINE, REPLAY_HOURS_MAX};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use super::history::HistoryRange;
+use crate::cpu_slots::CpuSlots;
 use crate::policy_versions::policy;
 
 /// How long simulated agents take to respond to an offer. This matches the default of `kaiwa replay run`.
 const ACCEPT_DELAY_MS: u64 = 2_000;
 
-static REPLAY_PERMIT: Semaphore = Semaphore::const_new(1);
+static SIMULATIONS: CpuSlots = CpuSlots::new(1);
 
 /// The time range and routing policies of a simulation.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -163,7 +163,8 @@ pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, request: Repl
         }
         policies.push(found);
     }
-    let Ok(Ok(turn)) = tokio::time::timeout(REPLAY_DEADLINE, REPLAY_PERMIT.acquire()).await else {
+    // Long enough to outlast another tenant's simulation that runs until its deadline.
+    let Ok(Ok(turn)) = tokio::time::timeout(REPLAY_DEADLINE * 2, SIMULATIONS.acquire(tenant)).await else {
         let why = "this node is busy with other simulations; retry later or use another node";
         return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why));
     };

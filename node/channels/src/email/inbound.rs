@@ -16,7 +16,7 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::authentication::is_authenticated;
-use super::{ParsedEmail, read, redact_files, split_plus_address};
+use super::{ParsedEmail, copied, read, redact_files, references, split_plus_address};
 use crate::message::InboundMessage;
 use crate::{is_permanent_error, receive, record_delivery_status};
 
@@ -174,7 +174,12 @@ pub(crate) async fn ingest(
                     };
                     state.check_sender(*tenant, sender).await?;
                 }
-                let message = redacted(state, *tenant, mail, *came).await?;
+                let mut message = redacted(state, *tenant, mail, *came).await?;
+                if message.thread.is_none() {
+                    let references = references(mail);
+                    let found = copied::thread(state, (*tenant, channel), (mail, &message.from), &references).await?;
+                    message.thread = found;
+                }
                 receive(state, *tenant, (account, channel), message).await
             };
             taken.await.map(drop)

@@ -1,5 +1,7 @@
 //! Tests that an unverified address opens nothing but its own conversation.
 
+use routing::command::Command;
+use routing::quotas::StateQuotas;
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, TestNode, customer, supervisor};
 
@@ -42,8 +44,7 @@ async fn entries(rig: &TestNode, conversation: &str, token: &str) -> Vec<Value> 
     all.map(|entry| entry["content"].clone()).collect()
 }
 
-/// Delivers an email whose text is unique in the test, and returns the conversation that it landed in.
-async fn deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>, text: &str) -> Value {
+async fn try_deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>, text: &str) -> IngestResult {
     let to = TenantMailbox {
         tenant: OWN_TENANT,
         account: "mailbox".to_owned(),
@@ -55,7 +56,12 @@ async fn deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>
         None => MAILBOX.to_owned(),
     };
     let mail = format!("{headers}From: {from}\r\nSubject: My order\r\n\r\n{text}");
-    let result = ingest(&rig.state, &to, (&recipient, from), mail.as_bytes()).await;
+    ingest(&rig.state, &to, (&recipient, from), mail.as_bytes()).await
+}
+
+/// Delivers an email whose text is unique in the test, and returns the conversation that it landed in.
+async fn deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>, text: &str) -> Value {
+    let result = try_deliver(rig, from, headers, thread, text).await;
     assert!(matches!(result, IngestResult::Accepted));
     let page = rig.get("/v1/conversations", &supervisor()).await.ok();
     for conversation in page["conversations"].as_array().unwrap() {
@@ -229,10 +235,7 @@ async fn staff_see_which_attributes_are_verified() {
         priority: None,
         owner: None,
     };
-    rig.run(
-        testing::OWN_TENANT,
-        routing::command::Command::ApplyTurn(Box::new(turn)),
-    );
+    rig.run(testing::OWN_TENANT, Command::ApplyTurn(Box::new(turn)));
     let shown = &rig.get(&path, &supervisor()).await.ok()["attribute_verification"];
     assert_eq!(shown["staff.plan"], json!({"verified": false, "source": "automation"}));
     let confirmed = json!({"attributes": {"plan": "gold"}});
@@ -262,4 +265,98 @@ async fn a_legal_hold_covers_the_unverified_claimants_of_a_contact() {
     delete(hold).await.ok();
     // Erasing the contact reaches the same conversation.
     assert_eq!(delete("/v1/contacts/hana").await.problem(), (409, "conversation_open"));
+}
+
+#[tokio::test]
+async fn only_a_cc_recipient_joins_by_the_customers_message_id() {
+    let rig = rig().await;
+    let first = "Message-ID: <1@example.org>\r\nCc: Ken <Ken@example.net>\r\n";
+    let hers = deliver(&rig, HANA, first, None, "When does it come?").await;
+    let reply_to = |id: &str| format!("To: {HANA}, {MAILBOX}\r\nReferences: <{id}@example.org>\r\n");
+    for (from, answered, joins) in [
+        ("eve@example.net", "1", false),
+        ("ken@example.net", "2", false),
+        ("ken@example.net", "1", true),
+    ] {
+        let landed = deliver(&rig, from, &reply_to(answered), None, &format!("{from} {answered}")).await;
+        assert_eq!(id(&landed) == id(&hers), joins, "{from} {answered}");
+    }
+    let shown = entries(&rig, id(&hers), &supervisor()).await;
+    assert_eq!(last_of_kind(&shown, "message")["author"]["address"], "ken@example.net");
+}
+
+#[tokio::test]
+async fn a_blocked_contact_cannot_write_as_a_new_unverified_one() {
+    let rig = rig().await;
+    let address = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), address)
+        .await
+        .ok();
+    for (name, contact) in [("hana", "hana"), ("ken", "unverified:email:ken@example.org")] {
+        rig.resource("blocklist", name, json!({"contact": contact})).await.ok();
+    }
+    for from in [HANA, "ken@example.org"] {
+        for headers in ["", "Reply-To: other@example.net\r\n"] {
+            let result = try_deliver(&rig, from, headers, None, "Hello").await;
+            assert!(matches!(result, IngestResult::Blocked), "{from} {headers}");
+        }
+    }
+    deliver(&rig, "mia@example.org", "", None, "Hello").await;
+}
+
+#[tokio::test]
+async fn an_email_flood_leaves_room_for_other_conversations() {
+    let rig = rig().await;
+    let quotas = StateQuotas {
+        open_conversations: Some(10),
+        ..StateQuotas::default()
+    };
+    rig.run(OWN_TENANT, Command::SetQuotas { quotas });
+    for number in 0..10 {
+        let result = try_deliver(&rig, &format!("{number}@example.net"), "", None, "Hello").await;
+        assert_eq!(matches!(result, IngestResult::Retry(_)), number == 9, "{number}");
+    }
+    chat(&rig, &customer("hana"), json!({})).await;
+}
+
+#[tokio::test]
+async fn email_cannot_take_the_last_tenth_of_the_storage() {
+    let rig = rig().await;
+    let quotas = StateQuotas {
+        file_bytes: Some(10_000),
+        ..StateQuotas::default()
+    };
+    rig.run(OWN_TENANT, Command::SetQuotas { quotas });
+    let result = try_deliver(&rig, HANA, "", None, &"x".repeat(9_100)).await;
+    assert!(matches!(result, IngestResult::NoStorage));
+    deliver(&rig, HANA, "", None, &"x".repeat(8_000)).await;
+}
+
+#[tokio::test]
+async fn staff_see_whether_a_callback_number_is_verified() {
+    let rig = rig().await;
+    let (hana, number) = (customer("hana"), "+819011110001");
+    let started = rig
+        .post("/v1/conversations", &hana, json!({"callback": number}))
+        .await
+        .ok();
+    let path = format!(
+        "/v1/conversations/{}",
+        started["receipt"]["conversation"].as_str().unwrap()
+    );
+    let shown = rig.get(&path, &supervisor()).await.ok();
+    assert_eq!(
+        shown["callback_verification"],
+        json!({"verified": false, "source": "customer"})
+    );
+    let confirmed = json!({"attributes": {"phone": number}});
+    rig.call("PATCH", &format!("{path}/attributes"), &supervisor(), confirmed)
+        .await
+        .ok();
+    let shown = rig.get(&path, &supervisor()).await.ok();
+    assert_eq!(
+        shown["callback_verification"],
+        json!({"verified": true, "source": "staff"})
+    );
+    assert!(rig.get(&path, &hana).await.ok().get("callback_verification").is_none());
 }

@@ -92,6 +92,26 @@ async fn integration_returns_cards_and_accepts_notes() {
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
+    let answered = routing::command::Value::Text("somebody.else@example.org".to_owned());
+    for (value, is_unconfirmed) in [(Some(answered), true), (None, false)] {
+        let turn = routing::turn::Turn {
+            conversation: id.parse().unwrap(),
+            after: None,
+            attributes: [("staff.email".to_owned(), value)].into(),
+            tags: Default::default(),
+            priority: None,
+            owner: None,
+        };
+        rig.run(
+            testing::OWN_TENANT,
+            routing::command::Command::ApplyTurn(Box::new(turn)),
+        );
+        let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
+        assert_eq!(
+            shown["unconfirmed"], is_unconfirmed,
+            "an address that a bot stored is unverified"
+        );
+    }
     let known = json!({"add_addresses": [{"channel": "sms", "address": "+819011112222"}]});
     rig.call("PATCH", "/v1/contacts/ann", &supervisor(), known).await.ok();
     let typed = json!({"attributes": {"email": "somebody.else@example.org"}});

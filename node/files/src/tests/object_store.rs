@@ -320,6 +320,7 @@ async fn repeated_deletions_release_the_quota_once() {
         conversation: path.split('/').nth(3).unwrap().parse().unwrap(),
         file: deleted.rsplit('/').next().unwrap().parse().unwrap(),
         bytes: PNG.len() as u64,
+        by_visitor: false,
     };
     for _ in 0..2 {
         let by = Principal::Admin("root".to_owned());

@@ -35,8 +35,9 @@ impl TrustedProxies {
     pub(super) fn client(&self, headers: &HeaderMap) -> Option<IpAddr> {
         let values = headers.get_all("x-forwarded-for").iter();
         let hops: Vec<Option<IpAddr>> = values
-            .flat_map(|value| value.to_str().unwrap_or("?").split(','))
-            .map(address)
+            // Split as bytes, so that what the client wrote cannot make the proxy's own entry unreadable.
+            .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+            .map(|hop| address(std::str::from_utf8(hop).ok()?))
             .collect();
         let mut client = None;
         for hop in hops.into_iter().rev() {
@@ -85,5 +86,15 @@ mod tests {
         assert_eq!(client(&["[2001:470::1]:443, 2001:db8::1"]), is("2001:470::1"));
         assert_eq!(client(&["::ffff:192.0.2.7"]), is("192.0.2.7"));
         assert_eq!(client(&["192.0.2.7, unknown"]), None);
+    }
+
+    #[test]
+    fn a_forged_entry_cannot_hide_the_client_behind_the_proxy() {
+        let proxies = TrustedProxies::new(&["10.0.0.0/8".parse().unwrap()]);
+        let mut headers = HeaderMap::new();
+        let value = axum::http::HeaderValue::from_bytes(b"\xff, 192.0.2.7").unwrap();
+        headers.insert("x-forwarded-for", value);
+        let client = proxies.resolve("10.0.0.1".parse().unwrap(), &headers);
+        assert_eq!(client.to_string(), "192.0.2.7");
     }
 }

@@ -1,5 +1,6 @@
 //! End-to-end tests that use real WebSockets on loopback and the real routing state machine.
 
+mod abuse;
 mod messages;
 mod participants;
 mod permissions;

@@ -56,6 +56,22 @@ pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<Strin
     all.keys().map(|name| (name.clone(), source(name).into())).collect()
 }
 
+/// Returns the verification of a callback number, which is that of the most trusted `phone` attribute with the same
+/// value. Without one, the number is only the customer's word.
+pub fn callback_verification(
+    callback: &str,
+    all: &BTreeMap<String, Value>,
+    automated: &BTreeSet<String>,
+) -> Verification {
+    let holds_it = |name: &String| matches!(all.get(name), Some(Value::Text(number)) if number == callback);
+    let name = [TOKEN, STAFF, ""]
+        .map(|prefix| format!("{prefix}phone"))
+        .into_iter()
+        .find(holds_it);
+    let found = name.and_then(|name| verification_of(all, automated).remove(&name));
+    found.unwrap_or(VerificationSource::Customer.into())
+}
+
 /// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
 /// from the names.
 ///

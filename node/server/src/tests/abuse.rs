@@ -4,6 +4,7 @@ use engine::http::client_address::ClientAddress;
 use routing::command::{Command, Principal};
 use routing::ids::{ConversationId, CustomerId, FileId};
 use routing::limits::{UPLOADS_PER_VISITOR_MAX, VISITOR_UPLOADS_MAX};
+use routing::quotas::StateQuotas;
 use routing::rich::RICH;
 use serde_json::{Map, Value, json};
 use testing::uploads::{PNG, send};
@@ -147,6 +148,11 @@ async fn a_visitor_leaves_room_for_staff_attributes() {
         .ok();
     let note = json!({"body": {"text": "Please look."}, "mentions": [AIKO]});
     rig.post(&notes, &supervisor(), note).await.ok();
+    let (path, plan) = (
+        format!("{START}/{chat}/attributes"),
+        json!({"attributes": {"plan": "gold"}}),
+    );
+    rig.call("PATCH", &path, &supervisor(), plan).await.ok();
 }
 
 #[tokio::test]
@@ -189,4 +195,46 @@ async fn blocked_contacts_and_networks_are_refused() {
         assert_eq!(response.problem(), (403, "blocked"), "{address} {path}");
     }
     post_from(&rig, ELSEWHERE, START, Some(&hana), json!({})).await.ok();
+}
+
+#[tokio::test]
+async fn visitors_have_their_own_share_of_the_storage() {
+    let rig = rig().await;
+    let quotas = StateQuotas {
+        file_bytes: Some(1_000),
+        ..StateQuotas::default()
+    };
+    rig.run(OWN_TENANT, Command::SetQuotas { quotas });
+    let (token, hana) = (visitor(&rig).await, customer("hana"));
+    let announce = async |token: &str, bytes: &str| {
+        let path = format!("{START}/{}/files", start(&rig, token, json!({})).await);
+        let headers = [("tus-resumable", "1.0.0"), ("upload-length", bytes)];
+        let response = send(&rig, "POST", &path, token, &headers, b"").await;
+        let location = response.headers().get("location");
+        location.map(|location| location.to_str().unwrap().to_owned())
+    };
+    let hers = announce(&hana, "600").await.unwrap();
+    let theirs = announce(&token, "200").await.unwrap();
+    assert_eq!(send(&rig, "DELETE", &hers, &hana, &[], b"").await.status(), 204);
+    assert_eq!(announce(&token, "400").await, None);
+    assert_eq!(send(&rig, "DELETE", &theirs, &token, &[], b"").await.status(), 204);
+    assert!(announce(&token, "400").await.is_some());
+}
+
+#[tokio::test]
+async fn download_links_are_charged_to_the_address() {
+    let mut config = runtime::config::settings::blank();
+    config.abuse.requests_per_minute.address = 1;
+    let client = engine::service::abuse::Client::new(runtime::budgets::Budgets::new(&config), HOME.parse().unwrap());
+    let rig = rig().await;
+    for code in ["link_invalid", "rate_limited"] {
+        let link = Some("wrong".to_owned());
+        let download = files::routes::download(
+            axum::extract::State(rig.state.clone()),
+            engine::http::input::PathParams(FileId(1)),
+            engine::http::input::QueryParams(files::routes::DownloadParams { link }),
+            axum::extract::Request::default(),
+        );
+        assert_eq!(client.clone().scope(download).await.unwrap_err().code, code);
+    }
 }

@@ -27,7 +27,12 @@ fn line(secret: &str) -> Value {
 async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
-        set(&rig, &format!("resources/secret/{name}"), json!({"value": secret(name)})).await;
+        set(
+            &rig,
+            &format!("resources/secret/{name}"),
+            json!({"value": secret(name)}),
+        )
+        .await;
         set(&rig, &format!("resources/voice_line/{name}"), line(name)).await;
     }
     let mut aiko = rig.get("/v1/me", &agent("aiko")).await.ok()["agent"]["settings"].take();
@@ -38,9 +43,13 @@ async fn rig() -> TestNode {
 }
 
 async fn report(rig: &TestNode, said: Value) -> Value {
-    rig.post(&format!("/v1/voice-lines/{OWN_TENANT}/main/calls"), &secret("main"), said)
-        .await
-        .ok()
+    rig.post(
+        &format!("/v1/voice-lines/{OWN_TENANT}/main/calls"),
+        &secret("main"),
+        said,
+    )
+    .await
+    .ok()
 }
 
 async fn leg(rig: &TestNode, id: &str, turn: u64, state: &str) -> Value {
@@ -115,7 +124,11 @@ async fn line_secret_grants_access_only_to_its_own_calls() {
     let others = format!("/v1/voice-lines/{OWN_TENANT}/other/calls");
     for id in [&id, &chat] {
         let plan = rig
-            .post(&others, &secret("other"), json!({"conversation": id, "caller": "hung_up"}))
+            .post(
+                &others,
+                &secret("other"),
+                json!({"conversation": id, "caller": "hung_up"}),
+            )
             .await
             .ok();
         assert_eq!(plan["conversation"], Value::Null);
@@ -261,5 +274,17 @@ async fn ice_servers_and_softphone_are_limited_to_call_participants() {
             )
             .await;
         assert_eq!(got.problem().1, code);
+    }
+}
+
+#[tokio::test]
+async fn a_blocked_contact_cannot_call_from_their_number() {
+    let rig = rig().await;
+    let address = json!({"add_addresses": [{"channel": "sms", "address": "+819011110001"}]});
+    rig.call("PATCH", "/v1/contacts/ken", &supervisor(), address).await.ok();
+    rig.resource("blocklist", "ken", json!({"contact": "ken"})).await.ok();
+    for (from, is_blocked) in [("09011110001", true), ("09011110002", false)] {
+        let plan = report(&rig, json!({"call": from, "from": from, "caller": "up"})).await;
+        assert_eq!(plan["conversation"].is_null(), is_blocked, "{from}");
     }
 }

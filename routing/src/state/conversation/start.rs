@@ -89,6 +89,15 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         return Err(Rejection::QueueFull(*queue));
     }
     let open = d.base().counts().open() as usize;
+    // Unverified addresses cost nothing to make up, so a flood of email must leave room for everyone else.
+    let capacity = quota.min(limits::CONVERSATIONS_MAX as u64);
+    if d.asynchronous
+        && who.customer.is_unverified()
+        && open as u64 >= capacity - capacity / limits::RESERVE_DIVISOR
+        && let Some(queue) = who.classification.queues.first()
+    {
+        return Err(Rejection::QueueFull(*queue));
+    }
     if open >= limits::CONVERSATIONS_MAX {
         // Channels drop a message that is too large, but retry one that met a full queue.
         if let (true, Some(queue)) = (d.asynchronous, who.classification.queues.first()) {

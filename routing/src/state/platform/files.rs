@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::holds;
 use super::outbox::push_bounded;
-use super::upload_limits;
+use super::upload_limits::{self, free, is_visitor};
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, StoredFile, Upload};
@@ -117,7 +117,7 @@ pub(crate) fn finish(
     }
     d.changes.uploads.push((file, None));
     if elsewhere {
-        d.changes.files_bytes = Some(d.stored().files_bytes.saturating_sub(bytes));
+        free(d, bytes, is_visitor(&upload.by));
         d.emit(Event::FileRemoved { file, bytes });
     }
     d.emit(Event::File(Arc::new(FileHead {
@@ -168,7 +168,7 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
 pub(crate) fn cancel(d: &mut Draft<'_>, file: FileId) -> Receipt {
     if let Some(upload) = d.stored().uploads.get(&file) {
         d.changes.uploads.push((file, None));
-        free(d, upload.bytes);
+        free(d, upload.bytes, is_visitor(&upload.by));
         let bytes = upload.received;
         d.emit(Event::FileRemoved { file, bytes });
     }
@@ -213,17 +213,11 @@ fn discard(d: &mut Draft<'_>, stored: StoredFile) -> Result<(), Rejection> {
     // Two requests, or the old and the new leader, can both find the file before either has deleted it.
     if !d.stored().deleted_files.contains(&file) && !d.changes.deleted_files.contains(&file) {
         d.changes.deleted_files.push(file);
-        free(d, bytes);
+        free(d, bytes, stored.by_visitor);
     }
     d.emit(Event::FileRemoved { file, bytes });
     d.emit(Event::FileDeleted(stored));
     Ok(())
-}
-
-/// Returns `bytes` to the tenant's storage quota.
-fn free(d: &mut Draft<'_>, bytes: u64) {
-    let used = d.changes.files_bytes.unwrap_or(d.stored().files_bytes);
-    d.changes.files_bytes = Some(used.saturating_sub(bytes));
 }
 
 fn upload<'d>(d: &'d Draft<'_>, file: FileId) -> Result<&'d Upload, Rejection> {

@@ -14,7 +14,7 @@ fn is_customer(by: &Principal) -> bool {
     matches!(by, Principal::Customer(_))
 }
 
-fn is_visitor(by: &Principal) -> bool {
+pub(super) fn is_visitor(by: &Principal) -> bool {
     matches!(by, Principal::Customer(customer) if customer.is_visitor())
 }
 
@@ -22,8 +22,42 @@ fn files_bytes(d: &Draft<'_>) -> u64 {
     d.changes.files_bytes.unwrap_or(d.stored().files_bytes)
 }
 
+fn visitor_files_bytes(d: &Draft<'_>) -> u64 {
+    d.changes.visitor_files_bytes.unwrap_or(d.stored().visitor_files_bytes)
+}
+
+/// Returns `bytes` to the tenant's storage quota.
+pub(super) fn free(d: &mut Draft<'_>, bytes: u64, by_visitor: bool) {
+    d.changes.files_bytes = Some(files_bytes(d).saturating_sub(bytes));
+    if by_visitor {
+        d.changes.visitor_files_bytes = Some(visitor_files_bytes(d).saturating_sub(bytes));
+    }
+}
+
+/// Takes `bytes` from the tenant's storage. Visitors share half of it, and neither they nor the senders of email and
+/// other channels can take the last tenth.
+fn allocate(d: &mut Draft<'_>, by: &Principal, bytes: u64) -> Result<(), Rejection> {
+    let quota = d.base().quotas().file_bytes.unwrap_or(u64::MAX);
+    let capacity = quota.min(limits::FILES_MAX_BYTES);
+    let total_max = match by {
+        Principal::Customer(customer) if customer.is_visitor() || customer.is_address() => {
+            capacity - capacity / limits::RESERVE_DIVISOR
+        }
+        _ => limits::FILES_MAX_BYTES,
+    };
+    let total = files_bytes(d) + bytes;
+    validate::within("total size of all files in bytes", total, total_max)?;
+    if is_visitor(by) {
+        let of_visitors = visitor_files_bytes(d) + bytes;
+        validate::within("total size of visitors' files in bytes", of_visitors, capacity / 2)?;
+        d.changes.visitor_files_bytes = Some(of_visitors);
+    }
+    d.changes.files_bytes = Some(total);
+    Ok(())
+}
+
 fn discard(d: &mut Draft<'_>, file: FileId, upload: &Upload) {
-    d.changes.files_bytes = Some(files_bytes(d).saturating_sub(upload.bytes));
+    free(d, upload.bytes, is_visitor(&upload.by));
     d.changes.uploads.push((file, None));
     let bytes = upload.received;
     d.emit(Event::FileRemoved { file, bytes });
@@ -69,10 +103,9 @@ pub(super) fn reserve(
         of_customers += usize::from(is_of_customer);
         of_customers_here += usize::from(is_here && is_of_customer);
     }
-    let quota = d.base().quotas().file_bytes.unwrap_or(u64::MAX);
-    let (own_max, bytes_max) = match is_visitor(by) {
-        true => (limits::UPLOADS_PER_VISITOR_MAX, quota.min(limits::FILES_MAX_BYTES) / 2),
-        false => (limits::UPLOADS_PER_UPLOADER_MAX, limits::FILES_MAX_BYTES),
+    let own_max = match is_visitor(by) {
+        true => limits::UPLOADS_PER_VISITOR_MAX,
+        false => limits::UPLOADS_PER_UPLOADER_MAX,
     };
     let is_full = own >= own_max || here >= limits::UPLOADS_PER_CONVERSATION_MAX || live.len() >= limits::UPLOADS_MAX;
     let is_full_for_customers =
@@ -80,10 +113,7 @@ pub(super) fn reserve(
     if is_full || (is_customer(by) && is_full_for_customers) {
         return Err(Rejection::TooManyUploads);
     }
-    let total = files_bytes(d) + bytes;
-    validate::within("total size of all files in bytes", total, bytes_max)?;
-    d.changes.files_bytes = Some(total);
-    Ok(())
+    allocate(d, by, bytes)
 }
 
 /// Discards the unfinished uploads of a conversation that is closing.

@@ -75,6 +75,8 @@ pub(crate) struct TenantRows {
     pub uploads: Arc<BTreeMap<FileId, Upload>>,
     /// The total size in bytes of the tenant's files, including incomplete uploads.
     pub files_bytes: u64,
+    /// The part of `files_bytes` that anonymous visitors uploaded.
+    pub visitor_files_bytes: u64,
     /// The most recently deleted files, oldest first.
     pub deleted_files: Arc<VecDeque<FileId>>,
     pub quotas: StateQuotas,

@@ -384,6 +384,10 @@ pub async fn patch(
 ) -> Reply<ReceiptBody> {
     let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
+    // `commit_updates` checks the contact of each update, and an empty request has no updates.
+    if known.is_empty() {
+        scope::check_contact(&*state.backend, &identity, &customer).await?;
+    }
     commit_updates(
         &state,
         &identity,

@@ -91,6 +91,9 @@ async fn an_agent_does_not_see_other_queues_by_history() {
         assert_eq!(rig.get(path, &aiko).await.problem(), (404, "unknown_customer"));
     }
 
+    let empty_update = rig.call("PATCH", "/v1/contacts/hana", &aiko, json!({})).await;
+    assert_eq!(empty_update.problem(), (404, "unknown_customer"));
+
     let address = json!({"add_addresses": [{"channel": "email", "address": "hana@example.org"}]});
     assert_eq!(
         rig.call("PATCH", "/v1/contacts/hana", &aiko, address.clone())

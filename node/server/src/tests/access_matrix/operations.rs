@@ -157,6 +157,10 @@ impl Operation {
         {
             return Some(body_for(self.path, subject.epoch));
         }
+        // The minimal instance would change nothing.
+        if self.path == "/v1/contacts/{customer}" {
+            return Some(json!({"add_addresses": [{"channel": "email", "address": "new@example.org"}]}));
+        }
         let mut body = instance(&content.values().next()?["schema"]);
         // Hashing a password for each principal would take most of the time.
         if let Some(fields) = body.as_object_mut() {

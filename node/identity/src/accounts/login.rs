@@ -45,6 +45,8 @@ struct SignInOptions {
     password_reset: bool,
     /// Whether `auth.public_url` allows passkeys.
     passkeys: bool,
+    /// Whether any workspace has single sign-on. It does not reveal which one.
+    sso: bool,
 }
 
 /// Returns what a sign-in page can offer.
@@ -58,6 +60,7 @@ async fn sign_in_options(State(state): State<AppState>) -> Json<SignInOptions> {
         workspace_required: state.backend.metadata().tenants.len() > 1,
         password_reset: service(&state).mailer.is_some(),
         passkeys: relying_party(&state).is_ok(),
+        sso: !state.backend.metadata().logins.is_empty(),
     })
 }
 

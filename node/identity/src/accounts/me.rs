@@ -31,6 +31,8 @@ struct OwnAccount {
     has_password: bool,
     /// Whether the account is linked to a single sign-on identity.
     sso: bool,
+    /// Whether the workspace has single sign-on.
+    sso_available: bool,
     /// Whether signing in with the password needs a second factor.
     totp_enabled: bool,
     /// The number of unused recovery codes.
@@ -54,9 +56,11 @@ async fn get_own_account(State(state): State<AppState>, Caller(identity): Caller
     let person = session_owner(&identity)?;
     state.backend.refresh_metadata().await?;
     let account = account_of(&state, person);
+    let sso_available = state.backend.metadata().logins.contains_key(&identity.tenant);
     Ok(Json(OwnAccount {
         has_password: account.password_hash.is_some(),
         sso: account.sso.is_some(),
+        sso_available,
         totp_enabled: account.totp_secret.is_some(),
         recovery_codes_left: account.recovery_codes.len(),
         passkeys: account.passkeys.iter().map(PasskeySummary::from).collect(),

@@ -4,7 +4,7 @@ import { alert, button, buttons, codeField, emailField, field, focusIn, form, me
 import { language, t } from "/web/account/words.js";
 import { $ } from "/web/page.js";
 import { element, make } from "/web/parts.js";
-import { authenticate, canOpen, credential, request, returnToSignIn, signOut } from "/web/session.js";
+import { authenticate, canOpen, credential, has, request, returnToSignIn, signOut } from "/web/session.js";
 
 const METHODS = {
   password: t("Password"),
@@ -125,11 +125,21 @@ function renderPasskeys(section, { passkeys, passkeys_available }) {
     canAdd ? buttons(button(t("Add a passkey"), () => section.confirmed("/v1/me/passkeys/options", register))) : element("p", "", t("Passkeys need an HTTPS address and a current browser."))];
 }
 
-function renderSingleSignOn(_, { sso }) {
-  if (sso) return [quiet(t("Your account is linked to your company's identity provider."))];
+function renderSingleSignOn(section, { sso, has_password }) {
+  if (sso) {
+    const linked = quiet(t("Your account is linked to your company's identity provider."));
+    // Without a password, unlinking could leave the person with no way to sign in.
+    if (!has("members:write") || !has_password) return [linked, element("p", "", t("To unlink it, contact your administrator."))];
+    const unlink = async () => {
+      await call("DELETE", `/v1/admin/tenants/${credential.person.tenant}/agents/${credential.person.agent}/sso`);
+      await Promise.all([section.finish(t("Your account is no longer linked.")), sessions.load()]);
+    };
+    const ask = () => section.step(notice(t("This signs you out on all other devices.")), buttons(button(t("Unlink account"), unlink, { className: "primary" }), section.cancelButton()));
+    return [linked, buttons(button(t("Unlink account"), ask))];
+  }
   const messages = { forbidden: t("Sign out and sign in again, and then link your account."), unknown_login: t("Your workspace does not use single sign-on."), login_unavailable: messageFor("sso_provider_error") };
   const link = async () => location.assign((await call("POST", "/v1/me/sso", {})).url);
-  return [quiet(t("If your workspace uses single sign-on, link your account to sign in through your company.")), buttons(button(t("Link account"), link, { messages }))];
+  return [quiet(t("Link your account to sign in through your company.")), buttons(button(t("Link account"), link, { messages }))];
 }
 
 async function renderSessions(section) {
@@ -146,7 +156,8 @@ const sessions = new Section("sessions", t("Sessions"), renderSessions);
 async function show() {
   const account = await call("GET", "/v1/me/account");
   const own = [new Section("password", t("Password"), renderPassword), new Section("two-factor", t("Two-factor authentication"), renderTwoFactor), new Section("passkeys", t("Passkeys"), renderPasskeys)];
-  const sections = [...(account.has_password ? own : []), new Section("sso", t("Single sign-on"), renderSingleSignOn), sessions];
+  const sso = account.sso || account.sso_available ? [new Section("sso", t("Single sign-on"), renderSingleSignOn)] : [];
+  const sections = [...(account.has_password ? own : []), ...sso, sessions];
   await Promise.all(sections.map((section) => section.load(account)));
   const pages = [["/workspace", t("Desk")], ["/console", t("Wallboard")], ["/admin", t("Administration")]].filter(([path]) => canOpen(path));
   $("page").replaceChildren(

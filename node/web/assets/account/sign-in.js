@@ -68,11 +68,11 @@ function showSignIn(message = "") {
   };
   const messages = { ...DISABLED, invalid_credentials: t("This passkey is not registered. Use another one, or your password."), token_invalid: messageFor("NotAllowedError") };
   const hasPasskeys = options.passkeys && window.PublicKeyCredential?.parseRequestOptionsFromJSON;
+  const others = [hasPasskeys && button(t("Sign in with a passkey"), signInWithPasskey, { messages }), options.sso && button(t("Use single sign-on"), singleSignOn)].filter(Boolean);
   show(t("Sign in"), message,
     form([workspace, emailField(remembered("email")), password], t("Sign in"), (values) => request("POST", "/v1/login/password", values).then(proceed),
       { messages: { ...DISABLED, invalid_credentials: incorrect }, more: [link(t("Forgot your password?"), showForgotPassword)] }),
-    element("p", "divider", t("or")),
-    buttons(hasPasskeys ? button(t("Sign in with a passkey"), signInWithPasskey, { messages }) : "", button(t("Use single sign-on"), singleSignOn)));
+    ...(others.length ? [element("p", "divider", t("or")), buttons(...others)] : []));
 }
 
 function showSecondFactor(token, usesRecoveryCode = false) {

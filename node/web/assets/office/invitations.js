@@ -12,19 +12,40 @@ function showLink(title, { url, expires_at_ms, emailed, email_error }) {
     copyable(url), quiet(t("It works once, until {}. Anyone who has it can set the password.", when(expires_at_ms))));
 }
 
-/** Opens a dialog with a form, and sends the invitation that `body(values)` returns. */
-function askAndInvite(go, fields, body) {
+/** Opens a dialog that asks for an email address and `fields`, and passes the form's data to `submit`. */
+function askForEmail(title, fields, action, submit) {
   const email = make("input", { name: "email", inputMode: "email", required: true, autocomplete: "off", spellcheck: false });
   const form = make("form", { className: "stack", onsubmit: (event) => event.preventDefault() }, make("label", {}, t("Email"), email), ...fields);
-  const submit = async () => {
-    if (!form.reportValidity()) return;
-    const link = await call("POST", of("/invitations"), { email: email.value, ...body(new FormData(form)) });
+  form.append(buttons(Object.assign(button(action, () => form.reportValidity() && submit(new FormData(form)), "primary"), { type: "submit" })));
+  popup(title, form);
+  email.focus();
+}
+
+/** Opens a dialog with a form, and sends the invitation that `body(values)` returns. */
+function askAndInvite(go, fields, body) {
+  askForEmail(t("Invite a person"), fields, t("Invite"), async (values) => {
+    const link = await call("POST", of("/invitations"), { email: values.get("email"), ...body(values) });
     await go({}, t("Saved."));
     showLink(t("Invitation link"), link);
-  };
-  form.append(buttons(Object.assign(button(t("Invite"), submit, "primary"), { type: "submit" })));
-  popup(t("Invite a person"), form);
-  email.focus();
+  });
+}
+
+function changeEmail(go, agent, name) {
+  const password = make("input", { name: "password", type: "password", autocomplete: "current-password" });
+  const confirmation = make("label", { hidden: true }, t("Your password"), password);
+  const hint = quiet(t("The person signs in with the new address. Unused invitation and password reset links stop working."));
+  askForEmail(t("Change the email address of {}", name), [confirmation, hint], t("Save"), async (values) => {
+    const email = values.get("email");
+    try {
+      await call("PUT", of(`/agents/${agent}/email`), { email, password: password.value || undefined }, { shown: { email } });
+    } catch (error) {
+      if (error.code !== "password_required") throw error;
+      // People confirm a change to their own address.
+      [confirmation.hidden, password.required] = [false, true];
+      return password.focus();
+    }
+    return go({}, t("Saved."));
+  });
 }
 
 async function invite(go) {
@@ -47,6 +68,8 @@ export function accountPanel(go, agent, name) {
   return panel(t("Account"), buttons(
     button(t("Invite"), () => askAndInvite(go, [], () => ({ agent }))),
     button(t("Create a password reset link"), () => call("POST", of(`/agents/${agent}/password-reset`), {}).then((link) => showLink(t("Password reset link"), link), noAccount)),
+    button(t("Change email address"), () => changeEmail(go, agent, name)),
+    risky(t("Unlink single sign-on"), t("Unlink {} from the identity provider, and sign them out on all devices?", name), remove("sso")),
     risky(t("Reset two-factor authentication"), t("Remove the authenticator app, recovery codes and passkeys of {}?", name), remove("second-factors")),
     risky(t("End all sessions"), t("Sign {} out on all devices?", name), remove("sessions"))));
 }

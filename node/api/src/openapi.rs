@@ -82,6 +82,30 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/channels/{tenant}/{channel}",
     "/v1/conversations/{conversation}/integration/notes",
     "/v1/sms/segments",
+    "PUT /v1/contacts/{customer}/hold",
+    "/v1/conversations/{conversation}/entries/{seq}/redact",
+    "/v1/admin/tenants/{tenant}/quotas",
+];
+
+/// The path prefixes of the routes for accounts, sessions and API keys. These change the cluster metadata instead of a
+/// tenant's log, so they do not accept an `Idempotency-Key` header either.
+const CREDENTIAL_ROUTES: &[&str] = &[
+    "/v1/invitations/",
+    "/v1/login/",
+    "/v1/logout",
+    "/v1/me/passkeys",
+    "/v1/me/password",
+    "/v1/me/recovery-codes",
+    "/v1/me/sessions",
+    "/v1/me/totp",
+    "/v1/password-reset",
+    "/v1/session/",
+    "/v1/admin/tenants/{tenant}/agents/{agent}/email",
+    "/v1/admin/tenants/{tenant}/agents/{agent}/password-reset",
+    "/v1/admin/tenants/{tenant}/agents/{agent}/second-factors",
+    "/v1/admin/tenants/{tenant}/agents/{agent}/sessions",
+    "/v1/admin/tenants/{tenant}/api-keys",
+    "/v1/admin/tenants/{tenant}/invitations",
 ];
 
 /// The OpenAPI document of a set of features. It is built on first use, to keep startup fast.
@@ -270,7 +294,8 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
     let route = format!("{method} {path}");
     let has_key = !WITHOUT_IDEMPOTENCY_KEY
         .iter()
-        .any(|without| [path, &route].contains(without));
+        .any(|without| [path, &route].contains(without))
+        && !CREDENTIAL_ROUTES.iter().any(|prefix| path.starts_with(prefix));
     let to_a_tenant = path.starts_with("/v1/") && (!admin || path.starts_with("/v1/admin/tenants/"));
     if to_a_tenant && !["GET", "HEAD"].contains(&method) && has_key {
         let key = ParameterBuilder::new()

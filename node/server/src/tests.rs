@@ -58,6 +58,16 @@ async fn rig() -> TestNode {
     TestNode::new(features()).await
 }
 
+/// Returns a test node that also serves the routes of other protocols, such as SCIM.
+async fn rig_with_protocols() -> TestNode {
+    let features = features();
+    let mut rig = TestNode::new(features.clone()).await;
+    for feature in &features {
+        rig.public = rig.public.clone().merge(feature.protocol_routes(&rig.state));
+    }
+    rig
+}
+
 /// Returns the OpenAPI document that a node serves.
 fn openapi_document() -> &'static Value {
     static DESCRIPTION: LazyLock<OpenApiSpec> = LazyLock::new(|| {

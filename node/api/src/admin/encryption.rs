@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
+use engine::http::input::JsonBody;
 use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply};
 use routing::ids::TenantId;
@@ -13,6 +14,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+
+use crate::handling::EmptyRequest;
 
 /// Returns the operator's route that rotates the encryption key.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -39,11 +42,15 @@ pub struct KeyRotation {
 /// # Errors
 /// Returns `no_encryption_key` if this node has no encryption key.
 #[utoipa::path(
-    post, path = "/v1/admin/cluster/rotate-key", tag = "cluster",
+    post, path = "/v1/admin/cluster/rotate-key", tag = "cluster", request_body = EmptyRequest,
     responses((status = 200, body = KeyRotation)),
     extensions(("x-permission" = json!("operator")))
 )]
-pub async fn rotate_key(State(state): State<AppState>, _: Administrator) -> Reply<KeyRotation> {
+pub async fn rotate_key(
+    State(state): State<AppState>,
+    _: Administrator,
+    JsonBody(EmptyRequest {}): JsonBody<EmptyRequest>,
+) -> Reply<KeyRotation> {
     let keyring = state.backend.keyring();
     let primary = keyring.primary().ok_or_else(|| {
         let detail = "this node has no encryption key; set `encryption.keys` on all nodes";

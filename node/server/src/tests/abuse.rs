@@ -36,7 +36,7 @@ async fn post_from(rig: &TestNode, address: &str, path: &str, token: Option<&str
 
 async fn start(rig: &TestNode, token: &str, body: Value) -> String {
     let started = rig.post(START, token, body).await.ok();
-    started["conversation"].as_str().unwrap().to_owned()
+    started["receipt"]["conversation"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test]

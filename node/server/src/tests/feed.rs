@@ -84,5 +84,5 @@ async fn expired_cursor_error_names_the_oldest_cursor() {
         );
     }
     let all = rig.get(&path("latest"), &customer("ann")).await;
-    assert_eq!(all.status, 404, "only for administrators");
+    assert_eq!(all.status, 403, "customers cannot read the feed");
 }

@@ -39,6 +39,18 @@ fn routed(router: &axum::Router) -> BTreeSet<String> {
         .collect()
 }
 
+/// Adds every `$ref` in `value` to `found`.
+fn walk(value: &Value, found: &mut Vec<String>) {
+    match value {
+        Value::Object(map) => {
+            found.extend(map.get("$ref").and_then(Value::as_str).map(str::to_owned));
+            map.values().for_each(|value| walk(value, found));
+        }
+        Value::Array(list) => list.iter().for_each(|value| walk(value, found)),
+        _ => {}
+    }
+}
+
 fn concrete(path: &str) -> String {
     path.replace("{conversation}", "conv_00000000000000000000000000000001")
         .replace("{tenant}", "ten_00000000000000000000000000000001")
@@ -111,38 +123,43 @@ async fn only_documented_methods_are_allowed() {
 
 #[tokio::test]
 async fn an_idempotency_key_is_documented_where_it_is_read() {
-    let rig = crate::tests::rig().await;
+    let set_up = async || {
+        let rig = crate::tests::rig().await;
+        let owner = rig.session_with_role("owner").await;
+        (rig, owner.bearer)
+    };
+    let (mut rig, mut owner) = set_up().await;
+    let mut wrong = Vec::new();
     for (path, method, operation) in operations(&document()) {
         let (router, keys) = match path.starts_with("/v1/admin/") || path == "/metrics" {
             true => (&rig.admin, vec![API_KEY.to_owned()]),
-            // Staff routes reject a customer before they read the header.
-            false => (&rig.public, vec![customer("ann"), supervisor()]),
+            // A route refuses a caller without its permission before it reads the header.
+            false => (&rig.public, vec![customer("ann"), supervisor(), owner.clone()]),
         };
-        let mut is_read = false;
+        let (mut is_read, mut is_changed) = (false, false);
         for key in keys {
             let mut request = TestNode::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
             let headers = request.headers_mut();
             headers.insert("idempotency-key", "no key".parse().unwrap());
-            is_read |= TestNode::send(router, request).await.json["code"] == "bad_idempotency_key";
+            let got = TestNode::send(router, request).await;
+            is_read |= got.json["code"] == "bad_idempotency_key";
+            is_changed |= got.status.is_success() && method != "get";
         }
         let given = operation["parameters"].as_array().into_iter().flatten();
         let is_documented = given.into_iter().any(|one| one["name"] == "Idempotency-Key");
-        assert_eq!(is_documented, is_read, "{method} {path}");
+        if is_documented != is_read {
+            wrong.push(format!("{method} {path}: documented: {is_documented}, read: {is_read}"));
+        }
+        // The request may have ended the session or deleted the tenant.
+        if is_changed {
+            (rig, owner) = set_up().await;
+        }
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]
 fn every_schema_reference_resolves() {
-    fn walk(value: &Value, found: &mut Vec<String>) {
-        match value {
-            Value::Object(map) => {
-                found.extend(map.get("$ref").and_then(Value::as_str).map(str::to_owned));
-                map.values().for_each(|value| walk(value, found));
-            }
-            Value::Array(list) => list.iter().for_each(|value| walk(value, found)),
-            _ => {}
-        }
-    }
     let document = document();
     let mut references = Vec::new();
     walk(&document, &mut references);
@@ -255,7 +272,26 @@ async fn document_is_served_on_both_listeners_without_a_key() {
         assert_eq!(got.header("content-type"), Some("application/json"));
         let served = got.ok();
         let has = |path: &str, method: &str| served["paths"][path][method].is_object();
-        assert_eq!(served["components"], document()["components"]);
+        // A schema forbids unknown fields where a request uses it, so only those schemas are the same on both ports.
+        let (whole, mut pending, mut seen) = (document(), Vec::new(), BTreeSet::new());
+        for (_, _, operation) in operations(&served) {
+            walk(&operation["requestBody"], &mut pending);
+        }
+        while let Some(reference) = pending.pop() {
+            if seen.insert(reference.clone()) {
+                let schema = served.pointer(&reference[1..]).unwrap();
+                assert_eq!(Some(schema), whole.pointer(&reference[1..]), "{reference}");
+                walk(schema, &mut pending);
+            }
+        }
+        assert!(seen.len() > 20, "{seen:?}");
+        walk(&served, &mut pending);
+        for reference in pending {
+            assert!(
+                served.pointer(&reference[1..]).is_some(),
+                "{reference} does not resolve"
+            );
+        }
         assert!(has("/livez", "get") && has("/v1/admin/tenants/{tenant}", "get"));
         assert_eq!(has("/v1/me", "get"), is_public);
         assert_eq!(has("/v1/admin/tenants/{tenant}", "put"), !is_public);

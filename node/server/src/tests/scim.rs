@@ -4,12 +4,12 @@ use policy::resources::Team;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, TestResponse};
 
-use super::rig;
+use super::rig_with_protocols;
 
 const TOKEN: &str = "a-scim-token-that-only-the-tests-use";
 
 async fn set_up() -> TestNode {
-    let rig = rig().await;
+    let rig = rig_with_protocols().await;
     let login = json!({"issuer": "https://login.example", "client_id": "kaiwa", "scim_token": TOKEN});
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/login");
     rig.admin("PUT", &path, Some(login)).await.ok();

@@ -10,7 +10,7 @@ use routing::ids::AgentId;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, OTHER_TENANT, OWN_TENANT, TestNode};
 
-use super::rig;
+use super::rig_with_protocols;
 use super::sso_provider::{Provider, STALLING_CODE, Visit, browse, cookie, merged};
 
 fn path(rest: &str) -> String {
@@ -18,7 +18,7 @@ fn path(rest: &str) -> String {
 }
 
 async fn set_up(settings: &Value) -> (TestNode, Arc<Provider>) {
-    let (rig, provider) = (rig().await, Provider::start().await);
+    let (rig, provider) = (rig_with_protocols().await, Provider::start().await);
     provider.configure(&rig, OWN_TENANT, settings).await;
     (rig, provider)
 }
@@ -297,7 +297,7 @@ async fn deactivation_ends_access() {
 
 #[tokio::test]
 async fn the_provider_loses_its_reach_with_the_author_of_the_settings() {
-    let (rig, provider) = (rig().await, Provider::start().await);
+    let (rig, provider) = (rig_with_protocols().await, Provider::start().await);
     let (admin, token) = (rig.session_with_role("administrator").await, "p".repeat(40));
     let settings = Some(provider.settings(&json!({"scim_token": token})));
     assert_eq!(

@@ -328,7 +328,7 @@ pub trait RowStore: Send + Sync + 'static {
     /// Deletes the rows whose keys start with `prefix`, and returns the number of rows and runs that it deleted. No run
     /// may contain keys both with and without the prefix.
     ///
-    /// The deletion is not replicated, and misses rows that are still queued for writing.
+    /// The deletion includes rows that are still queued for writing. It is not replicated.
     ///
     /// # Errors
     ///

@@ -141,6 +141,19 @@ impl Chat {
         self.conversation = this;
     }
 
+    /// Redacts the message whose text is `text`, with an API key because no token has the permission.
+    async fn redact(&self, text: &str) {
+        let (_, entries) = self.over_rest("sue").await.unwrap();
+        let has_text = |(_, entry): &(u64, Value)| entry["content"]["body"]["text"] == text;
+        let (seq, _) = entries.into_iter().find(has_text).unwrap();
+        let key = json!({"name": "privacy", "scopes": ["data:erase", "conversations:read"]});
+        let key = self.nodes.admin(Method::POST, "api-keys", Some(key)).await;
+        let key = key["secret"].as_str().unwrap();
+        let path = format!("conversations/{}/entries/{seq}/redact", self.conversation);
+        let (status, answer) = self.nodes.call(Method::POST, &path, key, Some(&json!({}))).await;
+        assert_eq!(status, 200, "{answer}");
+    }
+
     async fn over_rest(&self, who: &str) -> Shown {
         let path = format!("conversations/{}", self.conversation);
         let (status, mut shown) = self.nodes.call(Method::GET, &path, &of(who), None).await;
@@ -259,6 +272,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     assert_eq!(sent.0, 201, "{sent:?}");
     chat.does("aiko", "notes", text("a regular")).await;
     chat.does("sue", "messages", text("we are glad to have you")).await;
+    chat.does("ann", "messages", text("my password is swordfish")).await;
+    chat.redact("my password is swordfish").await;
+    chat.compare("redacted").await;
     for role in ["consult", "conference"] {
         chat.does("aiko", "invitations", json!({"agent": id("bert"), "role": role}))
             .await;

@@ -532,6 +532,8 @@ impl RowStore for SledRows {
     }
 
     fn remove_prefix(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<usize> {
+        // Rows that are still queued would otherwise reach sled after the deletion.
+        self.shared.wait_until_written()?;
         let prefix = rows_codec::row_key(shard, table, prefix);
         let mut total = 0;
         loop {

@@ -416,7 +416,10 @@ impl Backend for InMemoryBackend {
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
         self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
         // The engine also initializes the encryption keys of a new tenant.
-        self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] })?;
+        match self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] }) {
+            Ok(_) | Err(EngineError::Rejected(routing::rejection::Rejection::AlreadyExists { .. })) => {}
+            Err(error) => return Err(error),
+        }
         let place = TenantRecord {
             tenant,
             name,

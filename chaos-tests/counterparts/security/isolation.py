@@ -101,7 +101,7 @@ def tenant_cannot_claim_reserved_key_ids(server):
     Tenant(server, "".join(f'[[key]]\nkid = "{kid}"\nalgorithm = "HS256"\nsecret = "{secret}"\n' for kid in kids), may_fail=True)
     attacker = Tenant(server)
     api_key = attacker.api_key("security:write")
-    put = [server.call("PUT", f"{attacker.path}/keys/{kid}", api_key, {"algorithm": "HS256", "secret": secret}) for kid in ("own", *kids)]
+    put = [server.call("PUT", f"{attacker.path}/keys/{kid}", api_key, {"algorithm": "HS256", "material": secret}) for kid in ("own", *kids)]
     put[0].require()
     assert not any(response.ok for response in put[1:]), put
     hana = victim.customer("hana")

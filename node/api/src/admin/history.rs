@@ -16,6 +16,9 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+/// The action of the audit record that each request writes.
+const EXPORT_ACTION: &str = "export_history";
+
 /// Returns the admin routes that export history for simulations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -70,7 +73,7 @@ pub async fn conversations(
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(period): QueryParams<HistoryExportParams>,
 ) -> Reply<HistoryExportPage> {
-    let scope = admin.within(tenant).queues;
+    let identity = admin.within(tenant);
     let limit = page_limit(period.limit, PAGE_MAX)?;
     let question = query::ClosedConversations {
         from_ms: period.from_ms,
@@ -79,13 +82,16 @@ pub async fn conversations(
         limit,
     };
     let views = state.query(tenant, question).await?;
+    // Every page is recorded, because a client can start at any cursor.
+    let exported = format!("conversations {}..{}", period.from_ms, period.until_ms);
+    state.audit_change(&identity, EXPORT_ACTION, exported).await?;
     let next = views.last().filter(|_| is_full(&views, limit));
     let of_period = |started_at_ms: Millis| (period.from_ms..period.until_ms).contains(&started_at_ms);
     let next_cursor = next.map(|view| view.conversation.to_string());
     let mut conversations = Vec::new();
     for view in views
         .iter()
-        .filter(|view| of_period(view.started_at_ms) && scope.covers(view.queue))
+        .filter(|view| of_period(view.started_at_ms) && identity.queues.covers(view.queue))
     {
         let entries = lifecycle_entries(&state, tenant, view.conversation).await?;
         conversations.push(HistoryConversation::of(view, &entries));
@@ -151,7 +157,8 @@ pub async fn presences(
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(moments): QueryParams<PresenceHistoryParams>,
 ) -> Reply<PresencePage> {
-    engine::service::scope::require_all_queues(&admin.within(tenant))?;
+    let identity = admin.within(tenant);
+    engine::service::scope::require_all_queues(&identity)?;
     let limit = page_limit(moments.limit, PAGE_MAX)?;
     let question = query::PresenceChanges {
         from_ms: moments.from_ms,
@@ -159,6 +166,8 @@ pub async fn presences(
         limit,
     };
     let found = state.query(tenant, question).await?;
+    let exported = format!("presences {}..{}", moments.from_ms, moments.until_ms);
+    state.audit_change(&identity, EXPORT_ACTION, exported).await?;
     let changed = |(agent, at_ms, presence)| PresenceChanged { agent, at_ms, presence };
     Ok(axum::Json(PresencePage {
         more: found.len() >= limit,
@@ -181,7 +190,9 @@ pub async fn setting(
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<Setting> {
-    engine::service::scope::require_all_queues(&admin.within(tenant))?;
+    let identity = admin.within(tenant);
+    engine::service::scope::require_all_queues(&identity)?;
     let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
+    state.audit_change(&identity, EXPORT_ACTION, "settings").await?;
     Ok(axum::Json(Setting { policy, agents }))
 }

@@ -57,6 +57,24 @@ async fn viewing_a_conversation_without_owning_it_is_audited() {
 }
 
 #[tokio::test]
+async fn history_exports_are_audited() {
+    let rig = crate::tests::rig().await;
+    for (part, exported) in [
+        ("conversations?from_ms=0&until_ms=9", "conversations 0..9"),
+        ("presences?from_ms=0&until_ms=9", "presences 0..9"),
+        ("settings", "settings"),
+    ] {
+        let before = records(&rig, 0).await.len() as u64;
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/history/{part}");
+        rig.admin("GET", &path, None).await.ok();
+        let added = records(&rig, before).await;
+        assert_eq!(added.len(), 1, "{part}");
+        assert_eq!(added[0]["action"], "export_history");
+        assert_eq!(added[0]["to"], exported);
+    }
+}
+
+#[tokio::test]
 async fn settings_changes_are_audited() {
     let rig = crate::tests::rig().await;
     let before = records(&rig, 0).await;

@@ -9,6 +9,7 @@ import { options, play, rest, shot } from "./scene.mjs";
 
 const OLGA = { email: "olga@staff.test", password: "plum tractor 47 velvet" };
 const MIA = { email: "mia@staff.test", password: "quiet harbor 81 lantern" };
+const NEW_EMAIL = "mia.berg@staff.test";
 const NEW_PASSWORD = "amber glacier 29 trumpet";
 
 /** Computes the TOTP code (RFC 6238) for `offset` time steps from now. */
@@ -97,6 +98,7 @@ await play("accounts", async (scene) => {
   await visit(tab, `${origin}/sign-in?return_to=//example.net/account`);
   await tab.sees("Forgot your password?");
   assert.equal(await tab.run(`${tab.$("[name=workspace]")}`), null, "a single workspace needs no name");
+  assert.doesNotMatch(await tab.reads("#page"), /single sign-on/, "no workspace has single sign-on");
   await tab.look(shot("accounts-sign-in"));
   await submit(tab, { ...MIA, password: OLGA.password });
   await tab.sees("incorrect");
@@ -127,8 +129,8 @@ await play("accounts", async (scene) => {
   await tab.look(shot("accounts-recovery-code"));
   await submit(tab, { code: recoveryCodes[1] }).then(() => isAt(tab, "/workspace"));
 
-  // A virtual authenticator exists only while the debugger that created it is attached.
-  await tab.attached(async (ask) => {
+  // Chromium removes the virtual authenticator when any debugger session of the tab detaches.
+  await tab.hold(async (ask) => {
     await ask("WebAuthn.enable");
     await ask("WebAuthn.addVirtualAuthenticator", { options: { protocol: "ctap2", transport: "internal", hasResidentKey: true, hasUserVerification: true, isUserVerified: true } });
     await visit(tab, `${origin}/account`);
@@ -150,7 +152,7 @@ await play("accounts", async (scene) => {
   await submit(tab, { password: NEW_PASSWORD }).then(() => recover(recoveryCodes[2])).then(() => tab.sees("Mia", "#title"));
 
   // An outage of the token route delays a page, and does not sign anyone out.
-  await tab.attached(async (ask) => {
+  await tab.hold(async (ask) => {
     await ask("Network.enable");
     await ask("Network.setBlockedURLs", { urls: ["*/v1/session/token"] });
     await visit(tab, `${origin}/workspace?again`);
@@ -190,4 +192,19 @@ await play("accounts", async (scene) => {
   await japanese.look(shot("accounts-sign-in-japanese"));
   await submit(japanese, OLGA).then(() => japanese.sees("このデバイス"));
   await japanese.look(shot("accounts-account-japanese"));
+
+  // An administrator changes a person's address.
+  await visit(japanese, `${origin}/admin?page=agents&id=${agent}`);
+  await japanese.hits("main button", "メールアドレスを変更");
+  await japanese.look(shot("accounts-change-email-japanese"));
+  await submit(japanese, { email: NEW_EMAIL }).then(() => japanese.has("the address is saved", `${japanese.$("#done")}.innerText`));
+  await japanese.run(`${japanese.$("main .panel:last-child")}.scrollIntoView()`);
+  await japanese.look(shot("accounts-agent-japanese"));
+  for (const [page, name] of [["api-keys", "new-api-key"], ["invitations", "invite"]]) {
+    await visit(japanese, `${origin}/admin?page=${page}`);
+    await japanese.hits("main .primary").then(() => japanese.reads("dialog"));
+    await japanese.look(shot(`accounts-${name}-japanese`));
+  }
+  await japanese.press("Escape").then(() => japanese.hits("nav button", "ログアウト")).then(() => isAt(japanese, "/sign-in"));
+  await submit(japanese, { email: NEW_EMAIL, password: NEW_PASSWORD }).then(() => japanese.sees("認証アプリ"));
 }, { demo: false });

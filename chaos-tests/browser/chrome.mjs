@@ -187,12 +187,18 @@ class Tab {
 
   /** Attaches the debugger only while `work` runs, because a tab behaves differently while it is being debugged. */
   async attached(work) {
+    if (this.held) return work(this.held);
     const { sessionId } = await this.chrome.ask("Target.attachToTarget", { targetId: this.target, flatten: true });
     try {
       return await work((method, params) => this.chrome.ask(method, params, sessionId));
     } finally {
       await this.chrome.ask("Target.detachFromTarget", { sessionId }).catch(() => {});
     }
+  }
+
+  /** Like `attached`, but all other methods use the same debugger session while `work` runs. */
+  hold(work) {
+    return this.attached((ask) => work((this.held = ask)).finally(() => (this.held = null)));
   }
 
   /** Evaluates an expression in the page as a user gesture, and returns its value. */

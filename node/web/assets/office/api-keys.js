@@ -58,8 +58,8 @@ async function show({ root, go }) {
     { name: "scopes", text: ({ scopes, teams }) => scopes.join(", ") + (teams.length ? ` (${teams.join(", ")})` : "") },
     time("last_used_at_ms", t("Last used")),
     { ...time("expires_at_ms", t("Expires")), mark: (key) => hasExpired(key) && "late" },
-    { name: "rotate", text: (key) => (hasExpired(key) ? "" : t("Rotate")), open: (key) => rotate(go, key) },
-    { name: "revoke", text: () => t("Revoke"), open: (key) => revoke(go, key) },
+    { name: "rotate", isAction: true, text: (key) => (hasExpired(key) ? "" : t("Rotate")), open: (key) => rotate(go, key) },
+    { name: "revoke", isAction: true, text: () => t("Revoke"), open: (key) => revoke(go, key) },
   ];
   root.append(panel("", buttons(button(t("New API key"), () => create(go), "primary")), table(columns, keys)));
 }

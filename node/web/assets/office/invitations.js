@@ -89,8 +89,8 @@ async function show({ root, go }) {
     plain("email"),
     { name: "role", text: ({ role }) => label(role) },
     { name: "expires_at_ms", title: t("Expires"), text: ({ expires_at_ms }) => when(expires_at_ms), mark: ({ expires_at_ms }) => expires_at_ms <= Date.now() && "late" },
-    { name: "resend", text: () => t("Resend"), open: resend },
-    { name: "revoke", text: () => t("Revoke"), open: revoke },
+    { name: "resend", isAction: true, text: () => t("Resend"), open: resend },
+    { name: "revoke", isAction: true, text: () => t("Revoke"), open: revoke },
   ];
   root.append(panel("", buttons(button(t("Invite a person"), () => invite(go), "primary")), table(columns, pending, { empty: t("No pending invitations.") })));
 }

@@ -143,13 +143,13 @@ export function keyed(parent, key, begin) {
 }
 
 /** A table that can be sorted; `show(rows)` changes it. A column is the name of a figure, or { name, text(row)?, open(row)?, mark(row)? }: a cell that
- *  opens something is a button, unless it is empty. */
+ *  opens something is a button, unless it is empty. A column with `isAction` has no visible heading. */
 export function table(given, rows, { key = (row) => row, empty = t("Nothing yet.") } = {}) {
   const columns = given.map((one) => (typeof one === "string" ? { name: one } : one));
   const [body, nothing] = [make("tbody"), quiet(empty)];
   const draw = keyed(body, key, () => tableRow(columns));
   let order = () => 0;
-  const heads = columns.map(({ name, text, title = label(name) }, at) => make("th", { scope: "col", className: text ? "" : "number" }, button(title, () => {
+  const heads = columns.map(({ name, text, isAction, title = label(name) }, at) => make("th", { scope: "col", className: text ? "" : "number" }, isAction ? element("span", "visually-hidden", title) : button(title, () => {
     const falls = heads[at].ariaSort ? heads[at].ariaSort === "ascending" : !text;
     for (const head of heads) head.ariaSort = null;
     heads[at].ariaSort = falls ? "descending" : "ascending";

@@ -153,10 +153,11 @@ async function allowedGroups() {
   const given = (isAllowed, pages) => (isAllowed ? pages : {});
   const all = [[t("Supervise"), given(can("reports:read"), { board, reports, day, feedback, ...given(can("settings:read"), { compare }) })]];
   if (isAdmin) {
+    const { role, team, ...platform } = await resourcePages();
     all.push(
-      [t("People"), { ...given(can("members:read"), { agents }), ...given(can("members:write"), { invitations }) }],
+      [t("People"), { ...given(can("members:read"), { agents }), ...given(can("members:write"), { invitations }), ...given(role, { role }), ...given(team, { team }) }],
       [t("Routing"), given(can("settings:read"), { queues, skills, rules, hours, policy })],
-      [t("Platform"), await resourcePages()],
+      [t("Platform"), platform],
       [t("Security"), { ...given(can("security:write"), { "api-keys": apiKeys, keys }), ...given(can("members:read", "security:write"), { roles }), ...given(can("audit:read"), { audit }) }]);
   }
   return all.filter(([, pages]) => Object.keys(pages).length);

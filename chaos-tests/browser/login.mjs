@@ -63,8 +63,11 @@ try {
   const start = `${api}/v1/login?workspace=${tenant}`;
   const found = (what, script) => until(what, 20000, () => mia.run(script).catch(() => false));
   const isBack = `location.origin === ${JSON.stringify(api)}`;
-  const signIn = async (subject) => {
-    mia = await chrome.open(start);
+  const click = (text) => mia.click(`[...document.querySelectorAll("button")].find((one) => one.textContent === ${JSON.stringify(text)})`);
+  const sees = (text) => found(`"${text}" is shown`, `document.body.innerText.includes(${JSON.stringify(text)})`);
+  const signIn = async (subject, url = start, button) => {
+    mia = await chrome.open(url);
+    if (button) await click(button);
     await found("the provider shows its sign-in form", `Boolean(document.querySelector("input[name=login]"))`);
     await mia.run(`document.querySelector("input[name=login]").value = ${JSON.stringify(subject)};
       document.querySelector("input[name=password]").value = "any";
@@ -83,7 +86,7 @@ try {
   await refused("sso_email_unverified");
   if ((await mia.run(sessionStatus)) !== 401) throw new Error("an unverified address started a session");
 
-  await signIn("mia");
+  await signIn("mia", `${api}/sign-in?workspace=${tenant}&return_to=/workspace`, "Use single sign-on");
   await found(`${agent} is signed in to the agent workspace`, signedIn);
   if (await mia.run(`performance.getEntriesByType("navigation")[0].name.includes("token")`)) throw new Error("the URL contains a token");
   await mia.look(options.shots && join(options.shots, "login-desk"));
@@ -98,6 +101,18 @@ try {
   // The agent leaves the company, and the identity provider deactivates them through SCIM.
   if ((await change("active", false)).active) throw new Error("SCIM did not deactivate the agent");
   const { ms } = await found("the agent is signed out", signedOut);
+
+  // An owner links and unlinks their own account.
+  const invitation = await ask(`/v1/admin/tenants/${tenant}/invitations`, "POST", { email: "olga@example.org", name: "Olga", role: "owner" });
+  mia = await chrome.open(`${api}/sign-in${new URL(invitation.url).hash}`);
+  await mia.click(`document.querySelector("input[name=password]")`);
+  await mia.type("plum tractor 47 velvet").then(() => click("Create account"));
+  await found("the owner is signed in", `location.pathname === "/admin"`);
+  await signIn("olga", `${api}/account`, "Link account");
+  await sees("Your account is linked");
+  await mia.look(options.shots && join(options.shots, "login-linked"));
+  await click("Unlink account").then(() => sees("Cancel")).then(() => click("Unlink account"));
+  await sees("no longer linked").then(() => sees("Link account"));
 
   // Reactivate the agent. Deleting the SSO configuration must then end the sessions that it created.
   await change("active", true);

@@ -7,6 +7,7 @@ Exits with code 1 if a check fails for a reason that is not listed in `KNOWN`.
 """
 
 import argparse
+import re
 import secrets
 import sys
 import tempfile
@@ -17,8 +18,13 @@ from node import ROOT, Node
 from scim2_client.engines.httpx2 import SyncSCIMClient
 from scim2_tester import Status, check_server
 
-# Accepted deviation: a user is always active or inactive, so `active` is still present after it is removed.
-KNOWN = ["did not remove attribute 'active'"]
+# Patterns of accepted deviations.
+KNOWN = [
+    # A user is always active or inactive, so `active` is still present after it is removed.
+    r"did not remove attribute 'active'",
+    # The address comes back unchanged, but the tester does not expect the read-only sub-attributes that the server sets.
+    r"Patched value: \[Emails\((value='[^']+'), type=None, primary=None\)\]\nReturned value: \[Emails\(\1, type='work', primary=True\)\]",
+]
 
 
 def check_provider_requests(http):
@@ -64,7 +70,7 @@ def main():
         directory.discover()
         results = check_server(directory, raise_exceptions=False)
     wrong = [result for result in results if result.status not in (Status.SUCCESS, Status.SKIPPED)]
-    wrong = [result for result in wrong if not any(known in (result.reason or "") for known in KNOWN)]
+    wrong = [result for result in wrong if not any(re.search(known, result.reason or "") for known in KNOWN)]
     for result in wrong:
         print(f"{result.title}: {result.reason}")
     print(f"{len(results)} checks, {len(wrong)} failed")

@@ -175,7 +175,7 @@ class Tenant:
 
     numbers = itertools.count(1)
 
-    def __init__(self, server, more="", may_fail=False):
+    def __init__(self, server, more="", may_fail=False, smtp_host="127.0.0.1"):
         self.server, self.call = server, server.call
         self.name, self.secret = f"tenant{next(self.numbers)}", secrets.token_hex(32)
         self.mailbox = f"support@{self.name}.example.org"
@@ -208,7 +208,7 @@ channel = "email"
 [channel.email]
 address = "{self.mailbox}"
 name = "The shop"
-smtp = "smtp://127.0.0.1:{server.smtp.port}"
+smtp = "smtp://{smtp_host}:{server.smtp.port}"
 email_continuity = true
 authserv_id = "mx.example.org"
 {more.replace("$WEB", server.web.url)}""")

@@ -53,11 +53,20 @@ def outbound_requests_cannot_be_diverted(server):
 def tenants_cannot_reach_private_addresses(server):
     """Unless the operator allows it, no webhook, integration or mailbox reaches loopback, however it is spelled."""
     for host in ("127.0.0.1", "localhost", "2130706433", "[::ffff:127.0.0.1]"):
-        url = f"http://{host}:{server.web.port}"
-        tenant = Tenant(server, webhook(f"{url}/hook") + shop(f"'{url}/shop/orders'"))
+        # A computed URL cannot be rejected when it is saved, so only the check at connection time stops it.
+        lookup = shop(f"'http://' + '{host}:{server.web.port}/shop/orders'")
+        tenant = Tenant(server, lookup, smtp_host="localhost")
         chat = tenant.start(tenant.visitor(), email="a@example.org")
-        assert not tenant.get(chat, "/integration?name=shop").ok, f"the integration reached {host}"
-        tenant.post(chat, "/transcript", tenant.sue, {"address": "copy@example.org"})
+        response = tenant.get(chat, "/integration?name=shop")
+        assert not response.ok and "egress.allow" in response.text, f"the integration at {host}: {response}"
+        tenant.post(chat, "/transcript", tenant.sue, {"address": "copy@example.org"}).require()
+
+        tenant = Tenant(server, webhook(f"http://{host}:{server.web.port}/hook"), may_fail=True, smtp_host="localhost")
+        if tenant.is_loaded:
+            tenant.start(tenant.visitor())
+            until("the delivery is refused", lambda: "egress.allow" in tenant.admin("GET", "/webhooks").text)
+        else:
+            assert "destination_not_allowed" in tenant.load_output, tenant.load_output
     assert not (found := within(3, lambda: server.web.requests or server.smtp.emails)), found
 
 

@@ -59,6 +59,10 @@ def ids_do_not_open_other_peoples_data(server):
     assert not admitted, admitted
 
 
+def all_scopes(server):
+    return server.call("GET", "/openapi.json")["components"]["schemas"]["Permission"]["enum"]
+
+
 def admin_operations(server, tenant):
     """Yields the method, a concrete path and the `x-permission` of each operation under `/v1/admin`."""
     for path, item in server.call_admin("GET", "/openapi.json")["paths"].items():
@@ -84,8 +88,7 @@ def operator_routes_require_the_admin_key(server):
 def workspace_routes_require_a_member(server):
     """On the public port, administration routes refuse the admin key, customers and another tenant's API key."""
     tenant, other = Tenant(server), Tenant(server)
-    scopes = server.call("GET", "/openapi.json")["components"]["schemas"]["Permission"]["enum"]
-    expected = {None: 401, server.key: 401, tenant.customer("hana"): 403, other.api_key(*scopes): 404}
+    expected = {None: 401, server.key: 401, tenant.customer("hana"): 403, other.api_key(*all_scopes(server)): 404}
     for method, path, permission in admin_operations(server, tenant):
         if permission != "operator":
             statuses = [server.call(method, path, token, {}).status for token in expected]
@@ -100,7 +103,7 @@ def tenant_cannot_claim_reserved_key_ids(server):
     kids = [f"{purpose}.{victim.id}" for purpose in ("files", "widget")]
     Tenant(server, "".join(f'[[key]]\nkid = "{kid}"\nalgorithm = "HS256"\nsecret = "{secret}"\n' for kid in kids), may_fail=True)
     attacker = Tenant(server)
-    api_key = attacker.api_key("security:write")
+    api_key = attacker.api_key(*all_scopes(server))
     put = [server.call("PUT", f"{attacker.path}/keys/{kid}", api_key, {"algorithm": "HS256", "material": secret}) for kid in ("own", *kids)]
     put[0].require()
     assert not any(response.ok for response in put[1:]), put

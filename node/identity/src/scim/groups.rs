@@ -18,8 +18,7 @@ use runtime::problem::Problem;
 
 use super::directory::{Context, Directory, Group};
 use super::wire::{
-    Op, Operation, Params, ScimError, ScimResult, field, is_same_name, required_text, respond, respond_located, text,
-    values,
+    Op, Operation, Params, ScimError, ScimResult, field, is_same_name, respond, respond_located, text, values,
 };
 
 /// The maximum length of a team name that is derived from a group's name, which leaves room for a suffix.
@@ -37,7 +36,7 @@ impl Attributes {
     fn apply(mut self, operations: &[Operation]) -> ScimResult<Self> {
         for operation in operations {
             match operation.attribute.as_str() {
-                "displayname" => self.display_name = required_text("displayName", operation.new_value())?,
+                "displayname" => self.display_name = operation.required_text("displayName")?,
                 "externalid" => self.external_id = text("externalId", operation.new_value())?,
                 "members" => self.change_members(operation)?,
                 _ => {}

@@ -16,8 +16,7 @@ use serde_json::Value;
 
 use super::directory::{Context, Directory};
 use super::wire::{
-    Operation, Params, ScimError, ScimResult, boolean, field, is_same_name, required_text, respond, respond_located,
-    text, values,
+    Operation, Params, ScimError, ScimResult, boolean, field, is_same_name, respond, respond_located, text, values,
 };
 
 /// The attributes of a user that kaiwa stores.
@@ -46,7 +45,7 @@ impl User {
         for operation in operations {
             let value = operation.new_value();
             match operation.attribute.as_str() {
-                "username" => self.name = required_text("userName", value)?,
+                "username" => self.name = operation.required_text("userName")?,
                 "externalid" => self.external_id = text("externalId", value)?,
                 "active" => {
                     let active = boolean(value).or(value.is_null().then_some(true));

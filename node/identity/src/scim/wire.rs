@@ -136,7 +136,7 @@ pub(super) fn text(name: &str, value: &Value) -> ScimResult<Option<String>> {
 }
 
 /// Reads a string attribute that must have a value.
-pub(super) fn required_text(name: &str, value: &Value) -> ScimResult<String> {
+fn required_text(name: &str, value: &Value) -> ScimResult<String> {
     text(name, value)?.ok_or_else(|| ScimError::invalid(format!("`{name}` is required")))
 }
 
@@ -333,6 +333,15 @@ impl Operation {
         } else {
             &self.value
         }
+    }
+
+    /// Returns the new value of a required string attribute, which cannot be removed (RFC 7644, section 3.5.2.2).
+    pub(super) fn required_text(&self, name: &str) -> ScimResult<String> {
+        if self.op == Op::Remove {
+            let detail = format!("`{name}` is required and cannot be removed");
+            return Err(ScimError::bad_request("mutability", detail));
+        }
+        required_text(name, &self.value)
     }
 
     /// Returns the filter in the path, if it has one.

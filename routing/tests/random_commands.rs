@@ -523,14 +523,7 @@ fn random_commands_cover_successes_and_rejections() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
     let mut runner = TestRunner::deterministic();
-    let mut world = World::new();
-    for _ in 0..12_000 {
-        let step = step().new_tree(&mut runner).expect("a step").current();
-        world.step(&step);
-    }
-    let applied = world.applied.get("applied").copied().unwrap_or(0);
-    assert!(applied > 1_000, "too few were applied: {:?}", world.applied);
-    for code in [
+    let mut missing = vec![
         "stale_epoch",
         "no_capacity",
         "wrong_state",
@@ -539,11 +532,18 @@ fn random_commands_cover_successes_and_rejections() {
         "queue_full",
         "offer_over",
         "not_a_participant",
-    ] {
-        assert!(
-            world.applied.contains_key(code),
-            "{code} never occurred: {:?}",
-            world.applied
-        );
+    ];
+    // Short histories, because a long one uses up its conversation IDs and then starts nothing.
+    let (mut steps, mut applied) = (0, 0);
+    while steps < 12_000 || !missing.is_empty() {
+        assert!(steps < 60_000, "{missing:?} never occurred");
+        let mut world = World::new();
+        for _ in 0..500 {
+            world.step(&step().new_tree(&mut runner).expect("a step").current());
+        }
+        steps += 500;
+        applied += world.applied.get("applied").copied().unwrap_or(0);
+        missing.retain(|code| !world.applied.contains_key(code));
     }
+    assert!(applied > steps / 12, "only {applied} of {steps} steps were applied");
 }

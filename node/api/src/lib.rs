@@ -28,7 +28,7 @@
 //!
 //! let feature: Arc<dyn Feature> = Arc::new(Search);
 //! let spec = OpenApiSpec::new(vec![feature]);
-//! assert_eq!(spec.document()["paths"]["/v1/contacts"]["get"]["x-permission"], "contacts:read");
+//! assert_eq!(spec.document()["paths"]["/v1/search"]["get"]["tags"][0], "conversations");
 //! ```
 
 mod access;

@@ -228,8 +228,12 @@ fn literal(host: &str) -> Option<IpAddr> {
     })
 }
 
-/// Counts a refusal. The error omits the resolved address, which would reveal the operator's internal DNS records.
+/// Counts and logs a refusal. The error omits the resolved address, which would reveal the operator's internal DNS records.
 fn refuse(host: &str) -> EgressError {
     metrics::egress_refused();
+    tracing::warn!(
+        host,
+        "refused a tenant's request to an address that is not public or in `egress.allow`"
+    );
     EgressError::Refused(host.to_owned())
 }

@@ -6,7 +6,7 @@ use std::error::Error;
 use goldenscript::{Argument, Command as Line};
 use routing::command::{Author, Body, Explanation, Override, PresenceChange, Principal, Timer, TransferTarget, Value};
 use routing::command::{Command, Reader};
-use routing::files::Blob;
+use routing::files::{Blob, StoredFile};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, QueueId, SkillName};
 use routing::keys::RuleNumber;
 use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
@@ -433,11 +433,13 @@ fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
 }
 
 /// Parses one step of a file upload: `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`,
-/// `upload 1 finish` or `upload 1 remove`.
+/// `upload 1 finish`, `upload 1 remove` to cancel it, or `upload 1 delete c1 bytes=70000` for a finished file.
 fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let file = FileId(args.next("file")?.parse()?);
-    let did = args.next("begin, part, finish or remove")?;
-    let conversation = (did == "begin").then(|| args.next("conversation")).transpose()?;
+    let did = args.next("begin, part, finish, remove or delete")?;
+    let conversation = matches!(did, "begin" | "delete")
+        .then(|| args.next("conversation"))
+        .transpose()?;
     let mut number = |key| Fallible::Ok(args.key(key).map_or(Ok(0), str::parse)?);
     let (bytes, offset) = (number("bytes")?, number("at")?);
     Ok(match (did, conversation) {
@@ -458,6 +460,15 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
             media_type: "image/png".to_owned(),
             sha256: [0; 32],
             elsewhere: false,
+        },
+        ("delete", Some(conversation)) => Command::DeleteFile {
+            file: StoredFile {
+                conversation: names.conversation(conversation),
+                file,
+                bytes,
+                by_visitor: false,
+            },
+            by: Principal::Admin("root".to_owned()),
         },
         _ => Command::RemoveFile { file },
     })

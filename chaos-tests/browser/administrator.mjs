@@ -12,7 +12,7 @@ makeItNoon();
 await play("administrator", async (scene) => {
   const { cluster } = scene;
   const began = Date.now();
-  const link = await cluster.startAlone(options.kaiwa, scene.folder);
+  const link = await cluster.startAlone(options.kaiwa, scene.folder, { KAIWA_EGRESS__ALLOW: "127.0.0.1" }); // for the webhook receiver
   assert.doesNotMatch(await (await fetch(`${cluster.api}/admin`)).text(), /<form/, "the public port must not ask for the operator's key");
   const ada = await scene.open(link.replace("#", "?page=guide#"));
   const does = (what, work) => scene.task("administrator", ada, what, work);

@@ -16,6 +16,7 @@ use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
+use policy::settings::AgentBody;
 use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::ids::{AgentId, TenantId};
@@ -190,7 +191,10 @@ async fn create_invitation(
         None if body.name.is_none() => return Err(missing("name")),
         None => (AgentId(new_id()), None),
     };
-    let current = before.as_deref().cloned().unwrap_or_default();
+    let current: AgentSettings = before
+        .as_deref()
+        .cloned()
+        .unwrap_or_else(|| AgentBody::default().into());
     let settings = AgentSettings {
         name: body.name.unwrap_or(current.name),
         role: body.role.unwrap_or(current.role),

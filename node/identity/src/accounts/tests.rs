@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
 use self::authenticator::Authenticator;
-use super::service::account_of;
+use super::service::{account_of, settings_of};
 use super::{AccountsFeature, totp};
 
 const EMAIL: &str = "aiko@example.org";
@@ -115,6 +115,18 @@ async fn change(node: &TestNode, agent: AgentId, edit: impl Fn(&mut Account)) {
         Ok(())
     };
     node.state.update_account(OWN_TENANT, agent, apply).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_invited_agent_has_the_default_capacity_and_grace_period() {
+    let node = node_with(&MailSettings::default()).await;
+    let link = invite(&node, json!({"email": "mia@example.org", "name": "Mia"}))
+        .await
+        .ok();
+    let agent: AgentId = serde_json::from_value(link["agent"].clone()).unwrap();
+    let settings = settings_of(&node.state, (OWN_TENANT, agent)).await.unwrap();
+    assert!(settings.capacity.total > 0 && settings.capacity.other_channels);
+    assert!(settings.disconnect_grace_ms > 0);
 }
 
 #[tokio::test]

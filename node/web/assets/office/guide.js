@@ -102,7 +102,7 @@ async function show(view) {
 }
 
 export const guide = {
-  title: t("Set up a contact centre"),
+  title: t("Set up a contact center"),
   about: t("Five answers make a tenant with a queue, agents and a chat for your site. All of it can be changed later."),
   doc: "supervisors/dashboard.md",
   show,

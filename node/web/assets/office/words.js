@@ -393,7 +393,7 @@ const ja = {
   "This key, and all keys that were created with it, stop working immediately.": "このキーと、このキーで作成されたすべてのキーがただちに無効になります。",
 
   // ---- the guide
-  "Set up a contact centre": "初期設定",
+  "Set up a contact center": "初期設定",
   "Five answers make a tenant with a queue, agents and a chat for your site. All of it can be changed later.": "5つの質問で、キュー、担当者、サイト用チャットを備えたテナントを作ります。すべて後から変更できます。",
   "This node is in no cluster yet": "このノードはまだクラスターに属していません",
   "Name all nodes, each with the address of its node.cluster_listen.": "すべてのノードと、その node.cluster_listen のアドレスを入力してください。",
@@ -436,6 +436,7 @@ const ja = {
   "Capacity": "対応容量",
   "Total": "合計",
   "Concurrent max": "最大同時数",
+  "Interruptible": "割り込み可能",
   "Other channels": "その他のチャネル",
   "When": "条件",
   "Parts": "振り分け先",

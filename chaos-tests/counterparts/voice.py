@@ -124,7 +124,7 @@ class Story:
         self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
         self.ken = Softphone(edge, "ken", "0" + KEN[3:], codec="PCMA")
         self.mia, self.noa, self.sue = (Softphone(edge, name) for name in ("mia", "noa", "sue"))
-        cluster.ask("PATCH", "/v1/contacts/hana", {"add_addresses": [{"channel": "voice", "address": HANA}, {"channel": "email", "address": "hana@home.test"}]})
+        cluster.ask("PATCH", "/v1/contacts/hana", {"add_addresses": [{"channel": "voice", "address": HANA}, {"channel": "email", "address": "hana@home.test"}]}, self.tokens["sue"])
 
     def leader(self):
         def leads():

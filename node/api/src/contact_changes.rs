@@ -2,15 +2,90 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine::service::privacy::{conversations_of, must_not_be_held};
 use engine::service::scope::{check_contact, served_queues};
 use engine::{AppState, query};
 use protocol::access::Identity;
 use routing::contacts::ContactUpdate;
+use routing::holds::HoldTarget;
 use routing::ids::CustomerId;
 use runtime::problem::Problem;
 
-/// Checks that the updates touch only contacts that the caller may see.
+/// Checks that the caller may make the updates, and that no legal hold forbids them.
 pub(crate) async fn authorize(
+    state: &AppState,
+    identity: &Identity,
+    updates: &[(CustomerId, ContactUpdate)],
+) -> Result<(), Problem> {
+    check_visibility(state, identity, updates).await?;
+    let mut restructured = BTreeSet::new();
+    for (customer, update) in updates {
+        match update {
+            ContactUpdate::Address { theirs: false, .. } => _ = restructured.insert(customer),
+            ContactUpdate::Merge { other, merged } => {
+                if *merged {
+                    check_merge(state, identity, customer, other).await?;
+                }
+                restructured.extend([customer, other]);
+            }
+            _ => {}
+        }
+    }
+    let mut ids = Vec::new();
+    for customer in restructured {
+        ids.extend(contact_ids(state, identity, customer).await?);
+    }
+    let served = served_queues(identity);
+    if !served.is_all() {
+        let conversations = conversations_of(state, identity.tenant, &ids).await?;
+        if !conversations
+            .iter()
+            .all(|view| served.covers(view.queue.or(view.entered)))
+        {
+            return Err(Problem::forbidden("the contact has conversations outside your queues"));
+        }
+    }
+    let targets: Vec<HoldTarget> = ids.into_iter().map(HoldTarget::Contact).collect();
+    must_not_be_held(state, identity.tenant, &targets).await
+}
+
+/// Returns all IDs of the contact that `customer` belongs to.
+async fn contact_ids(state: &AppState, identity: &Identity, customer: &CustomerId) -> Result<Vec<CustomerId>, Problem> {
+    let contact = state.query(identity.tenant, query::Contact(customer.clone())).await?;
+    let primary = contact.map_or_else(|| customer.clone(), |contact| contact.customer);
+    let ids = state.query(identity.tenant, query::ContactIds(primary)).await?;
+    Ok(ids)
+}
+
+/// Checks that merging `other` into `customer` does not give a verified address to someone who holds a token, unless
+/// the caller sees all queues. The token would read the address's later messages, whichever queue they go to.
+async fn check_merge(
+    state: &AppState,
+    identity: &Identity,
+    customer: &CustomerId,
+    other: &CustomerId,
+) -> Result<(), Problem> {
+    if served_queues(identity).is_all() {
+        return Ok(());
+    }
+    let target_ids = contact_ids(state, identity, customer).await?;
+    let Some(merged) = state.query(identity.tenant, query::Contact(other.clone())).await? else {
+        return Ok(());
+    };
+    // An ID that was generated from an address gets that address with its first message.
+    let mut merged_ids = merged.others.iter().chain([&merged.customer]);
+    let has_address = merged_ids.any(|id| id.is_address() && !id.is_unverified())
+        || merged.addresses.values().any(|source| source.is_verified());
+    match has_address && !target_ids.iter().all(CustomerId::is_address) {
+        true => Err(Problem::forbidden(
+            "merging a verified address into a visitor or a customer account requires access to all queues",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Checks that the updates touch only contacts that the caller may see.
+async fn check_visibility(
     state: &AppState,
     identity: &Identity,
     updates: &[(CustomerId, ContactUpdate)],

@@ -114,7 +114,7 @@ pub struct StartConversationResponse {
 /// # Errors
 /// Returns `no_queue` if the rules select no queue, and `queue_full` or `queue_closed` if no queue admits the
 /// conversation. Returns `forbidden` if a customer sets a staff-only field, `missing_field` if staff omit `customer`,
-/// and `unknown_tag` if a tag is not defined.
+/// and `unknown_tag` if a tag is not defined. Returns `unknown_customer` if the contact exists but is hidden from you.
 ///
 /// If the sender or recipient of outbound messages cannot be determined, returns `no_channel_account`,
 /// `ambiguous_channel_account`, `no_address`, `ambiguous_address` or `invalid_address` with status 422. Returns
@@ -153,9 +153,11 @@ pub async fn start(
     let recipient = match identity.customer() {
         Some(_) => None,
         None => {
+            // This comes first, because the recipient's errors describe the contact.
+            check_existing_contact(&state, &identity, &start.customer).await?;
             state
                 .channel_drivers()
-                .resolve_recipient(&state, identity.tenant, &mut start, body.to.unwrap_or_default())
+                .resolve_recipient(&state, &identity, &mut start, body.to.unwrap_or_default())
                 .await?
         }
     };
@@ -215,6 +217,8 @@ async fn check_staff_start(
     if !queues.iter().all(|queue| identity.queues.contains(*queue)) {
         return Err(Problem::forbidden("you can start conversations only in your teams' queues").at("/queues"));
     }
+    // Resolving the recipient may have changed the customer.
+    check_existing_contact(state, identity, &start.customer).await?;
     let served = scope::served_queues(identity);
     if !served.is_all() {
         let theirs = query::Conversations {
@@ -237,17 +241,21 @@ async fn check_staff_start(
         }
     }
     if adds_address {
-        if state
-            .query(identity.tenant, query::Contact(start.customer.clone()))
-            .await?
-            .is_some()
-        {
-            scope::check_contact(&*state.backend, identity, &start.customer).await?;
-        }
         let target = format!("the contact of conversation {}", start.conversation);
         state.audit_change(identity, "add_address", target).await?;
     }
     Ok(())
+}
+
+/// Refuses a contact that exists but is hidden from the caller, because a conversation in their queue would reveal it.
+async fn check_existing_contact(state: &AppState, identity: &Identity, customer: &CustomerId) -> Result<(), Problem> {
+    if scope::served_queues(identity).is_all() {
+        return Ok(());
+    }
+    match state.query(identity.tenant, query::Contact(customer.clone())).await? {
+        Some(_) => scope::check_contact(&*state.backend, identity, customer).await,
+        None => Ok(()),
+    }
 }
 
 fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {

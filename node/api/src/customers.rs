@@ -119,7 +119,8 @@ pub struct ContactUpdateRequest {
     /// clears the field, and omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
-    /// The addresses to add to the contact. They count as verified.
+    /// The addresses to add to the contact. They count as verified if you have `contacts:merge` and see all queues,
+    /// unless the contact is an anonymous visitor.
     #[schema(max_items = 64)]
     pub add_addresses: Vec<CustomerAddress>,
     /// The addresses to remove from the contact.
@@ -368,7 +369,8 @@ pub async fn get(
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `unknown_field` if a field is not defined for the tenant,
-/// and `invalid_value` if a value does not match its field's definition.
+/// and `invalid_value` if a value does not match its field's definition. Removing an address fails with `forbidden` if
+/// the contact has a conversation outside your queues, and with `legal_hold` if the contact is held.
 #[utoipa::path(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
@@ -407,9 +409,13 @@ pub(super) async fn commit_updates(
     crate::contact_changes::authorize(state, identity, &news).await?;
     crate::contact_changes::audit(state, identity, &news).await?;
     let by = identity.principal();
-    for (_, update) in &mut news {
+    let may_verify = scope::may_verify_addresses(identity);
+    for (customer, update) in &mut news {
         if let ContactUpdate::Address { source, .. } = update {
-            *source = (&by).into();
+            *source = match may_verify && !customer.is_visitor() {
+                true => (&by).into(),
+                false => VerificationSource::Customer,
+            };
         }
     }
     state
@@ -497,7 +503,8 @@ async fn set_merged(
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same, and `already_merged`
-/// if this contact has itself been merged into `merged_id`.
+/// if this contact has itself been merged into `merged_id`. Returns `forbidden` if the merge affects conversations
+/// outside your queues, and `legal_hold` if either contact is held.
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The customer ID that remains the primary ID after the merge.")),
@@ -519,7 +526,8 @@ pub async fn merge(
 /// Each customer ID gets its own details and conversations back.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same.
+/// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same. Returns
+/// `forbidden` if the contact has a conversation outside your queues, and `legal_hold` if it is held.
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The primary customer ID of the merged contact.")),

@@ -9,6 +9,7 @@ use engine::query::customers::Profile;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
 use engine::service::commands::Start;
 use engine::service::request_key::RequestKey;
+use engine::service::scope::may_verify_addresses;
 use engine::{AppState, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
@@ -46,10 +47,11 @@ impl ChannelDrivers for RegisteredDrivers {
     async fn resolve_recipient(
         &self,
         state: &AppState,
-        tenant: TenantId,
+        by: &Identity,
         start: &mut Start,
         to: Destination,
     ) -> Result<Option<Recipient>, Problem> {
+        let tenant = by.tenant;
         let is_explicit = to.account.is_some() || to.address.is_some();
         if to.external && is_explicit {
             let detail = "`to.external` cannot be combined with `to.account` or `to.address`";
@@ -93,23 +95,23 @@ impl ChannelDrivers for RegisteredDrivers {
         if let Some(subject) = subject.filter(|_| capabilities.threaded) {
             start.attributes.insert(SUBJECT.to_owned(), subject);
         }
-        // The address of an anonymous visitor or an unverified caller is only their own claim. Its owner's replies must
-        // not become theirs.
-        let is_anonymous = start.customer.is_visitor() || start.customer.is_unverified();
-        if capabilities.threaded && !is_anonymous {
+        // A customer may have claimed an email address that is not theirs. Saving it would let them read the real
+        // owner's later email.
+        let is_new = owners.is_empty() && !capabilities.threaded;
+        // If nobody can vouch that the address is this customer's, its owner's messages must not become theirs.
+        let is_claim = start.customer.is_unverified() || !may_verify_addresses(by);
+        if start.customer.is_visitor() || (is_new && is_claim) {
+            start.customer = generated_customer_id(&start.channel.0, &address);
+        }
+        if capabilities.threaded && !start.customer.is_unverified() {
             start
                 .attributes
                 .insert(RECIPIENT.to_owned(), Value::Text(address.clone()));
-        } else if is_anonymous && !capabilities.threaded && owners.is_empty() {
-            start.customer = generated_customer_id(&start.channel.0, &address);
         }
         let reach = ChannelAddress {
             account: name.into(),
             address: address.into(),
         };
-        // A visitor may have claimed an email address that is not theirs. Saving it would let them read the real
-        // owner's later email.
-        let is_new = owners.is_empty() && !capabilities.threaded;
         Ok(Some(Recipient { reach, is_new }))
     }
 

@@ -241,13 +241,15 @@ async fn record_receipt(
         address: address.clone(),
     };
     let owners = state.query(tenant, question).await?;
+    // Conversations with the address of a visitor's contact use the generated ID.
+    let uses_generated = owners.iter().all(|owner| owner.customer.is_visitor());
     // A conversation keeps the customer ID that it started with, also after a merge.
     let mut customers: Vec<_> = (owners.into_iter())
         .flat_map(|owner| [vec![owner.customer], owner.others].concat())
         .collect();
     // A campaign may have used this ID before the address was added to a profile.
     let generated = generated_customer_id(&active.channel_name, &address);
-    if !customers.contains(&generated) && (customers.is_empty() || matches!(status, DeliveryStatus::Failed(_))) {
+    if !customers.contains(&generated) && (uses_generated || matches!(status, DeliveryStatus::Failed(_))) {
         customers.push(generated);
     }
     let id = provider_id(name, &receipt.id);

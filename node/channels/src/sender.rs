@@ -1,6 +1,6 @@
 //! Decides which contact an inbound message belongs to.
 
-use engine::service::addresses::{generated_customer_id, unverified_contact};
+use engine::service::addresses::{customer_for_address, unverified_contact};
 use engine::{AppState, query};
 use routing::contacts::ContactUpdate;
 use routing::ids::{Channel, CustomerId, TenantId};
@@ -37,15 +37,13 @@ impl Sender {
         };
         let owner = state.query(tenant, question).await?.into_iter().next();
         let owner = owner.map(|profile| profile.customer);
+        let addressee = customer_for_address(owner.clone(), &channel.0, from);
         let (customer, is_known) = match &message.reply_to {
             // Replies go to an address that nothing vouches for, so neither address may lead to its owner's history.
             // This also keeps the users of a web form apart, who all have the form's address in `From`.
             Some(reply_to) => unverified_contact(state, tenant, channel, &format!("{from},{reply_to}")).await?,
             None if !message.source.is_verified() => unverified_contact(state, tenant, channel, from).await?,
-            None => match &owner {
-                Some(owner) => (owner.clone(), true),
-                None => (generated_customer_id(&channel.0, from), false),
-            },
+            None => (addressee.clone(), owner.is_some()),
         };
         let (address, source) = match &message.reply_to {
             Some(reply_to) => (reply_to, VerificationSource::ReplyTo),
@@ -61,7 +59,7 @@ impl Sender {
             Box::new(SenderClaim {
                 source: message.source,
                 reply_to: message.reply_to.clone(),
-                owner: owner.clone(),
+                owner: owner.is_some().then_some(addressee),
             })
         });
         Ok(Self {
@@ -89,7 +87,8 @@ impl Sender {
             return Ok(None);
         };
         let view = state.query(tenant, query::Conversation(thread)).await?;
-        let customer = view.map(|view| view.customer);
-        Ok(customer.filter(|customer| self.owner.as_ref() == Some(customer)))
+        let addressee = self.claim.as_ref().and_then(|claim| claim.owner.as_ref());
+        let is_theirs = view.is_some_and(|view| addressee == Some(&view.customer));
+        Ok(self.owner.clone().filter(|_| is_theirs))
     }
 }

@@ -13,7 +13,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::customers::Profile;
 use engine::query::{self, SpareCapacity};
-use engine::service::addresses::generated_customer_id;
+use engine::service::addresses::customer_for_address;
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -144,7 +144,7 @@ pub(crate) async fn send_to_recipient(
     let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
     files::routes::ensure_link_key(state, tenant).await?;
-    let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
+    let customer = customer_for_address(known.map(|known| known.customer), &channel.0, &address);
     let attributes: Attributes = to
         .values
         .into_iter()

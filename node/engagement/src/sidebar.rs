@@ -7,7 +7,7 @@ use engine::executor::list_resources;
 use engine::http::action::ActionRequest;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::service::addresses::generated_customer_id;
+use engine::service::addresses::customer_for_address;
 use engine::service::receipt::{Empty, ReceiptBody};
 use engine::{AppState, Reply, query};
 use policy::resources::{ChannelAccount, Resource};
@@ -152,7 +152,7 @@ pub async fn set_external_participant(
                 address: address.clone(),
             };
             let known = state.query(tenant, question).await?.into_iter().next();
-            let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
+            let customer = customer_for_address(known.map(|known| known.customer), &channel.0, &address);
             let reach = ChannelAddress {
                 account: account.into(),
                 address: address.into(),

@@ -38,11 +38,15 @@ async fn gateway_calls(rig: &TestNode, query: &str) {
     assert_eq!(got.status, 200, "{got:?}");
 }
 
-async fn start(rig: &TestNode, channel: &str, customer: &str, mut body: Value) -> TestResponse {
+async fn start(rig: &TestNode, channel: &str, customer: &str, body: Value) -> TestResponse {
+    start_as(rig, &supervisor(), channel, customer, body).await
+}
+
+async fn start_as(rig: &TestNode, token: &str, channel: &str, customer: &str, mut body: Value) -> TestResponse {
     body["channel"] = json!(channel);
     body["customer"] = json!(customer);
     body["message"] = json!({"text": "It is ready."});
-    rig.post("/v1/conversations", &agent("aiko"), body).await
+    rig.post("/v1/conversations", token, body).await
 }
 
 fn id_of(started: TestResponse) -> String {
@@ -186,8 +190,8 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
     let rig = crate::tests::rig().await;
     // The test node's agents handle only this channel.
     add_gateway(&rig, "web_chat").await;
-    let id = id_of(start(&rig, "web_chat", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
-    let aiko = agent("aiko");
+    let (aiko, to) = (agent("aiko"), json!({"to": {"address": "090-1234-5678"}}));
+    let id = id_of(start_as(&rig, &aiko, "web_chat", "kai", to).await);
     rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
     let epoch = rig.offer(&id, AIKO).0;
     let path = format!("/v1/conversations/{id}");
@@ -248,4 +252,16 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
     gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;
     let failure = json!({"kind": "undelivered", "of": 1, "why": "blocked"});
     assert_eq!(contents(&rig, &id).await.last(), Some(&failure));
+}
+
+#[tokio::test]
+async fn an_agent_cannot_give_a_number_to_an_account_by_writing_to_it() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    let to = json!({"to": {"address": "090-1234-5678"}});
+    let id = id_of(start_as(&rig, &agent("aiko"), "sms", "kai", to).await);
+    gateway_calls(&rig, "id=1&from=819012345678&text=thanks").await;
+    assert_eq!(contents(&rig, &id).await[1]["body"]["text"], "thanks");
+    let listed = rig.get("/v1/conversations", &customer("kai")).await.ok();
+    assert_eq!(listed["conversations"], json!([]));
 }

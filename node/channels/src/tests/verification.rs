@@ -3,7 +3,7 @@
 use routing::command::Command;
 use routing::quotas::StateQuotas;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, TestNode, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 use crate::email::inbound::{IngestResult, TenantMailbox, ingest};
 
@@ -359,4 +359,58 @@ async fn staff_see_whether_a_callback_number_is_verified() {
         json!({"verified": true, "source": "staff"})
     );
     assert!(rig.get(&path, &hana).await.ok().get("callback_verification").is_none());
+}
+
+#[tokio::test]
+async fn a_visitor_reads_no_mail_of_an_added_or_merged_address() {
+    let by_address = format!("email:{HANA}");
+    for change in ["add", "merge into visitor", "merge visitor"] {
+        let (rig, sue) = (rig().await, supervisor());
+        let token = visitor(&rig, None).await;
+        let chat = chat(&rig, &token, json!({})).await;
+        let own = rig.get(&format!("/v1/conversations/{chat}"), &sue).await.ok();
+        let guest = own["customer"].as_str().unwrap();
+        if change == "add" {
+            let address = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+            rig.call("PATCH", &format!("/v1/contacts/{guest}"), &sue, address)
+                .await
+                .ok();
+        } else {
+            let (primary, merged) = match change {
+                "merge into visitor" => (guest, by_address.as_str()),
+                _ => (by_address.as_str(), guest),
+            };
+            let path = format!("/v1/contacts/{primary}/merge");
+            rig.post(&path, &sue, json!({"merged_id": merged})).await.ok();
+        }
+        // The first email records the address, so the second one finds its contact.
+        for (thread, text) in [(None, "first"), (None, "second"), (Some(chat.as_str()), "third")] {
+            let landed = deliver(&rig, HANA, AUTHENTICATED, thread, text).await;
+            assert!(
+                thread.is_some() || landed["customer"] == by_address,
+                "{change}: {landed}"
+            );
+        }
+        let outbound =
+            json!({"customer": guest, "channel": "email", "to": {"address": HANA}, "message": {"text": "hi"}});
+        rig.post("/v1/conversations", &sue, outbound).await.ok();
+
+        let listed = rig.get("/v1/conversations", &token).await.ok();
+        let listed: Vec<&str> = listed["conversations"].as_array().unwrap().iter().map(id).collect();
+        assert_eq!(listed, [chat.as_str()], "{change}");
+        let seen = entries(&rig, &chat, &token).await;
+        assert!(seen.iter().all(|entry| entry["body"]["text"] != "third"), "{change}");
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_an_agent_adds_is_unverified() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    chat(&rig, &customer("ken"), json!({})).await;
+    let address = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+    rig.call("PATCH", "/v1/contacts/ken", &aiko, address).await.ok();
+    let ken = rig.get("/v1/contacts/ken", &aiko).await.ok();
+    assert_eq!(ken["addresses"][0]["verification"]["verified"], false);
+    let landed = deliver(&rig, HANA, AUTHENTICATED, None, "first").await;
+    assert_eq!(landed["customer"], format!("email:{HANA}"));
 }

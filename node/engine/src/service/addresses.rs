@@ -30,6 +30,16 @@ pub fn generated_customer_id(channel: &str, address: &str) -> CustomerId {
     CustomerId::of_address(channel, address)
 }
 
+/// Returns the customer of a new conversation with a verified address. `owner` is the primary ID of the contact that
+/// has the address.
+///
+/// It is never an anonymous visitor, whose token would read the conversation.
+pub fn customer_for_address(owner: Option<CustomerId>, channel: &str, address: &str) -> CustomerId {
+    owner
+        .filter(|owner| !owner.is_visitor())
+        .unwrap_or_else(|| generated_customer_id(channel, address))
+}
+
 /// How many IDs [`unverified_contact`] tries before it gives each message or call a contact of its own.
 const UNVERIFIED_IDS_MAX: usize = 32;
 
@@ -138,7 +148,8 @@ pub trait ChannelDrivers: Send + Sync {
     /// for a web chat, for a callback, or when `to.external` is set.
     ///
     /// Also updates `start`: a merged customer ID is replaced with the primary one, and the subject is copied for use
-    /// in outgoing email.
+    /// in outgoing email. The customer becomes the address's own contact if they are an anonymous visitor, or if the
+    /// address would have to be saved and `by` may not verify it.
     ///
     /// # Errors
     /// Returns `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address`
@@ -147,7 +158,7 @@ pub trait ChannelDrivers: Send + Sync {
     async fn resolve_recipient(
         &self,
         state: &AppState,
-        tenant: TenantId,
+        by: &Identity,
         start: &mut Start,
         to: Destination,
     ) -> Result<Option<Recipient>, Problem>;

@@ -41,6 +41,12 @@ pub fn served_queues(identity: &Identity) -> QueueScope {
     }
 }
 
+/// Returns whether an address that the caller adds to a contact counts as verified. A verified address brings its
+/// messages in every queue to the contact, whose token can read them, so this takes as much trust as any merge.
+pub fn may_verify_addresses(identity: &Identity) -> bool {
+    identity.has(Permission::ContactsMerge) && served_queues(identity).is_all()
+}
+
 /// Returns the queues whose conversations the caller sees in a contact's history.
 pub fn history_queues(identity: &Identity) -> QueueScope {
     let handles = identity.agent().is_some() && identity.has(Permission::ConversationsHandle);

@@ -4,7 +4,7 @@ use routing::command::Command;
 use routing::ids::QueueId;
 use routing::settings::QueueSettings;
 use serde_json::{Value, json};
-use testing::{AIKO, OWN_TENANT, QUEUE, SUE, TestNode, agent, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, SUE, TestNode, TestResponse, agent, supervisor};
 
 const PRIVATE: QueueId = QueueId(8);
 
@@ -40,6 +40,22 @@ async fn closed(rig: &TestNode, customer: &str, queue: QueueId) -> String {
     path
 }
 
+/// Puts the supervisor in a team that has only `QUEUE`.
+async fn limit_supervisor(rig: &TestNode) {
+    let base = format!("/v1/admin/tenants/{OWN_TENANT}");
+    rig.admin(
+        "PUT",
+        &format!("{base}/resources/team/support"),
+        Some(json!({"queues": [QUEUE]})),
+    )
+    .await
+    .ok();
+    let limited = json!({"name": "sue", "role": "supervisor", "teams": ["support"]});
+    rig.admin("PUT", &format!("{base}/agents/{SUE}"), Some(limited))
+        .await
+        .ok();
+}
+
 /// Reads a list one item at a time, and returns the customer of each item.
 async fn customers(rig: &TestNode, path: &str, field: &str, token: &str) -> Vec<String> {
     let (mut all, mut cursor) = (Vec::new(), String::new());
@@ -72,7 +88,13 @@ async fn an_agent_cannot_start_into_other_queues() {
     );
 
     start(&rig, "ken", PRIVATE).await;
-    let intrusion = json!({"customer": "ken", "message": {"text": "hello"}});
+    let intrusion = json!({"customer": "ken", "queues": [QUEUE], "message": {"text": "hello"}});
+    let hidden = rig.post("/v1/conversations", &aiko, intrusion).await;
+    assert_eq!(hidden.problem(), (404, "unknown_customer"));
+
+    closed(&rig, "liv", QUEUE).await;
+    start(&rig, "liv", PRIVATE).await;
+    let intrusion = json!({"customer": "liv", "message": {"text": "hello"}});
     assert_eq!(rig.post("/v1/conversations", &aiko, intrusion).await.status, 403);
 }
 
@@ -116,18 +138,7 @@ async fn a_team_limits_what_a_supervisor_sees() {
     for (customer, queue) in [("al", PRIVATE), ("bo", QUEUE), ("cy", PRIVATE), ("di", QUEUE)] {
         start(&rig, customer, queue).await;
     }
-    let base = format!("/v1/admin/tenants/{OWN_TENANT}");
-    rig.admin(
-        "PUT",
-        &format!("{base}/resources/team/support"),
-        Some(json!({"queues": [QUEUE]})),
-    )
-    .await
-    .ok();
-    let limited = json!({"name": "sue", "role": "supervisor", "teams": ["support"]});
-    rig.admin("PUT", &format!("{base}/agents/{SUE}"), Some(limited))
-        .await
-        .ok();
+    limit_supervisor(&rig).await;
 
     assert_eq!(
         customers(&rig, "/v1/conversations", "conversations", &sue).await,
@@ -186,4 +197,66 @@ async fn address_changes_and_merges_are_audited_without_personal_data() {
         assert!(audit.contains(&format!("\"{action}\"")), "{audit}");
     }
     assert!(!audit.contains("hana"), "{audit}");
+}
+
+async fn merge(rig: &TestNode, action: &str, customer: &str, other: &str) -> TestResponse {
+    let path = format!("/v1/contacts/{customer}/{action}");
+    rig.post(&path, &supervisor(), json!({"merged_id": other})).await
+}
+
+async fn remove_address(rig: &TestNode, customer: &str, token: &str) -> TestResponse {
+    let body = json!({"remove_addresses": [{"channel": "email", "address": "hana@example.org"}]});
+    rig.call("PATCH", &format!("/v1/contacts/{customer}"), token, body)
+        .await
+}
+
+#[tokio::test]
+async fn removing_addresses_and_merging_require_all_of_a_contacts_queues() {
+    let rig = rig().await;
+    for customer in ["al", "bo", "cy", "di", "sms:1"] {
+        closed(&rig, customer, QUEUE).await;
+    }
+    closed(&rig, "al", PRIVATE).await;
+    merge(&rig, "merge", "bo", "al").await.ok();
+    limit_supervisor(&rig).await;
+
+    for token in [agent("aiko"), supervisor()] {
+        assert_eq!(remove_address(&rig, "bo", &token).await.problem(), (403, "forbidden"));
+        remove_address(&rig, "cy", &token).await.ok();
+    }
+    for (action, customer, other) in [
+        ("merge", "bo", "cy"),
+        ("merge", "cy", "bo"),
+        ("unmerge", "bo", "al"),
+        // The account would get the number's later messages in every queue.
+        ("merge", "cy", "sms:1"),
+    ] {
+        let refused = merge(&rig, action, customer, other).await;
+        assert_eq!(refused.problem(), (403, "forbidden"), "{action} {customer} {other}");
+    }
+    merge(&rig, "merge", "cy", "di").await.ok();
+    merge(&rig, "unmerge", "cy", "di").await.ok();
+}
+
+#[tokio::test]
+async fn a_legal_hold_prevents_merges_and_the_removal_of_addresses() {
+    let (rig, sue) = (rig().await, supervisor());
+    for customer in ["al", "bo", "cy"] {
+        closed(&rig, customer, QUEUE).await;
+    }
+    merge(&rig, "merge", "al", "bo").await.ok();
+    let hold = "/v1/contacts/al/hold";
+    rig.call("PUT", hold, &sue, json!({"reason": "case 7"})).await.ok();
+    for refused in [
+        remove_address(&rig, "al", &sue).await,
+        remove_address(&rig, "bo", &sue).await,
+        merge(&rig, "merge", "al", "cy").await,
+        merge(&rig, "merge", "cy", "al").await,
+        merge(&rig, "unmerge", "al", "bo").await,
+    ] {
+        assert_eq!(refused.problem(), (409, "legal_hold"));
+    }
+    rig.call("DELETE", hold, &sue, Value::Null).await.ok();
+    remove_address(&rig, "al", &sue).await.ok();
+    merge(&rig, "unmerge", "al", "bo").await.ok();
 }

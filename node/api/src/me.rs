@@ -16,7 +16,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::conversations::visible_views;
-use crate::model::agent::{Agent, Me, RoleName};
+use crate::model::agent::{Agent, CurrentApiKey, Me, RoleName};
 
 /// The maximum number of conversations that `/v1/me` returns for a customer. Clients can fetch the rest from
 /// `/v1/conversations`.
@@ -42,6 +42,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
         IdentityKind::Customer(_) => RoleName::Customer,
+        IdentityKind::ApiKey(_) => RoleName::ApiKey,
         _ if identity.has(Permission::ConversationsManage) => RoleName::Supervisor,
         _ => RoleName::Agent,
     };
@@ -68,7 +69,14 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
             };
             (None, state.query(identity.tenant, question).await?)
         }
-        (None, None) => return Err(Problem::internal()),
+        (None, None) => (None, Vec::new()),
+    };
+    let api_key = match &identity.who {
+        IdentityKind::ApiKey(name) => Some(CurrentApiKey {
+            name: name.clone(),
+            scopes: identity.permissions.iter().collect(),
+        }),
+        _ => None,
     };
     let is_page = identity.customer().is_some() && is_full(&views, CUSTOMER_CONVERSATIONS_MAX);
     let next = views.last().filter(|_| is_page);
@@ -77,6 +85,7 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
         tenant: identity.tenant.to_string(),
         customer: identity.customer().map(|customer| customer.0.clone()),
         agent: record.as_ref().map(Agent::from),
+        api_key,
         conversations: visible_views(&state, &views, &identity),
         next_cursor: next.map(|view| view.conversation.to_string()),
     }))

@@ -194,6 +194,11 @@ pub(crate) async fn build_report(
     Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }
 
+/// Returns whether a report may show customer IDs, which can contain email addresses and phone numbers.
+fn may_see_customers(identity: &Identity) -> bool {
+    identity.has(Permission::ConversationsRead) || identity.has(Permission::ContactsRead)
+}
+
 /// Serializes report rows as CSV (RFC 4180). The header line is written even if there are no rows.
 ///
 /// # Errors

@@ -97,7 +97,7 @@ pub async fn receive(
     files::routes::ensure_link_key(state, tenant).await?;
     let channel = Channel(channel.to_owned());
     let address = message.from.clone();
-    let sender = Sender::of(state, tenant, &channel, &message).await?;
+    let sender = Sender::of(state, tenant, (account, &channel), &message).await?;
     let customer = sender.customer.clone();
     let identity = Identity::for_customer(tenant, customer.clone());
     // A blocked contact must not get through by adding `Reply-To` or by omitting authentication.
@@ -215,9 +215,10 @@ pub async fn receive(
             }
         }
     }
-    if let Some(known) = sender.new_address {
+    if !sender.new_addresses.is_empty() {
         let by = identity.principal();
-        let news = vec![(customer, known)];
+        let updates = sender.new_addresses.into_iter();
+        let news = updates.map(|update| (customer.clone(), update)).collect();
         let learnt = state
             .submit(
                 &identity,

@@ -198,7 +198,7 @@ fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) ->
     if let Some(address) = field.and_then(|field| text(attributes.get(field).copied())) {
         return Ok(address);
     }
-    let addresses = profile.iter().flat_map(|profile| &profile.addresses);
+    let addresses = profile.iter().flat_map(|profile| profile.reply_addresses());
     let addresses: Vec<_> = addresses
         .filter(|((channel, _), _)| *channel == start.channel)
         .collect();

@@ -2,19 +2,22 @@
 
 use engine::service::addresses::{customer_for_address, unverified_contact};
 use engine::{AppState, query};
+use policy::resources::ChannelAccount;
 use routing::contacts::ContactUpdate;
 use routing::ids::{Channel, CustomerId, TenantId};
+use routing::limits::ADDRESS_MAX_BYTES;
 use routing::verification::{SenderClaim, VerificationSource};
 use runtime::problem::Problem;
 
+use crate::email::split_plus_address;
 use crate::message::InboundMessage;
 
 /// The sender of an inbound message.
 pub(crate) struct Sender {
     /// The customer of the conversation that the message starts, if it starts one.
     pub customer: CustomerId,
-    /// The address to add to the customer's contact, if it is not there yet.
-    pub new_address: Option<ContactUpdate>,
+    /// The addresses to add to the customer's contact, if they are not there yet.
+    pub new_addresses: Vec<ContactUpdate>,
     /// The contact that has the sender's address as a verified address.
     pub owner: Option<CustomerId>,
     /// `None` if the channel's provider vouches for the sender.
@@ -27,7 +30,7 @@ impl Sender {
     pub(crate) async fn of(
         state: &AppState,
         tenant: TenantId,
-        channel: &Channel,
+        (account, channel): (&str, &Channel),
         message: &InboundMessage,
     ) -> Result<Self, Problem> {
         let from = &message.from;
@@ -49,12 +52,20 @@ impl Sender {
             Some(reply_to) => (reply_to, VerificationSource::ReplyTo),
             None => (from, message.source),
         };
-        let new_address = (!is_known).then(|| ContactUpdate::Address {
+        let update = |address: &String, source| ContactUpdate::Address {
             channel: channel.clone(),
             address: address.clone(),
             theirs: true,
             source,
-        });
+        };
+        let mut new_addresses = Vec::new();
+        if !is_known {
+            new_addresses.push(update(address, source));
+            // Erasure and legal holds find the contact by either address. Neither is verified for this contact.
+            if message.reply_to.is_some() && is_external_address(state, tenant, account, from).await? {
+                new_addresses.push(update(from, VerificationSource::FromHeader));
+            }
+        }
         let claim = (source != VerificationSource::Provider).then(|| {
             Box::new(SenderClaim {
                 source: message.source,
@@ -64,7 +75,7 @@ impl Sender {
         });
         Ok(Self {
             customer,
-            new_address,
+            new_addresses,
             owner,
             claim,
         })
@@ -91,4 +102,17 @@ impl Sender {
         let is_theirs = view.is_some_and(|view| addressee == Some(&view.customer));
         Ok(self.owner.clone().filter(|_| is_theirs))
     }
+}
+
+/// Returns whether a contact can have `address`. Web forms often send from the mailbox's own address.
+async fn is_external_address(
+    state: &AppState,
+    tenant: TenantId,
+    account: &str,
+    address: &str,
+) -> Result<bool, Problem> {
+    let account: Option<ChannelAccount> = state.resource(tenant, account).await?;
+    let mailbox = account.and_then(|account| account.email);
+    let is_own = mailbox.is_some_and(|mailbox| mailbox.address.to_lowercase() == split_plus_address(address).0);
+    Ok(!is_own && (1..=ADDRESS_MAX_BYTES).contains(&address.len()))
 }

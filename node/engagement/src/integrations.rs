@@ -136,7 +136,7 @@ pub(crate) async fn customer(
     let (said, trusted) = for_rules(&view.attributes);
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
     let addresses_where = |is_verified: bool| {
-        let all = found.iter().flat_map(|known| &known.addresses);
+        let all = found.iter().flat_map(|known| known.reply_addresses());
         all.filter(|(_, source)| source.is_verified() == is_verified)
             .map(|((channel, address), _)| (channel.0.as_str(), address.as_str()))
             .collect::<BTreeMap<_, _>>()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use engine::query::AgentRecord;
 use policy::settings::AgentBody;
+use protocol::access::Permission;
 use protocol::frames::Conversation;
 use routing::ids::{AgentId, Channel};
 use routing::view::Presence;
@@ -63,6 +64,17 @@ pub enum RoleName {
     Agent,
     /// An agent who can also view and manage all of the tenant's conversations.
     Supervisor,
+    /// An API key, which has no conversations of its own.
+    ApiKey,
+}
+
+/// The API key that authenticated a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct CurrentApiKey {
+    /// The name of the key.
+    pub name: String,
+    /// The key's scopes, limited to the current permissions of its creator.
+    pub scopes: Vec<Permission>,
 }
 
 /// The authenticated caller and their current conversations.
@@ -78,6 +90,9 @@ pub struct Me {
     /// The caller's agent record. Present only for agents and supervisors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
+    /// The caller's API key. Present only for API keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_key: Option<CurrentApiKey>,
     /// The caller's conversations. For an agent, these are the offered, assigned, paused and wrap-up conversations. For
     /// a customer, this is the first page of all their conversations.
     pub conversations: Vec<Conversation>,

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::history::HistoryRange;
+use super::may_see_customers;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -66,8 +67,9 @@ pub struct IntradayCounts {
 pub struct IntradayWait {
     /// The ID of the conversation.
     pub conversation: ConversationId,
-    /// The ID of the conversation's customer.
-    pub customer: String,
+    /// The ID of the conversation's customer. Omitted unless the caller has `conversations:read` or `contacts:read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub customer: Option<String>,
     /// The ID of the first queue in which the conversation waited.
     pub queue: QueueId,
     /// The time at which the conversation started, in Unix milliseconds.
@@ -83,7 +85,7 @@ impl IntradayWait {
         let is_put_off = view.phase == Phase::Scheduled && view.answered_at_ms.is_none();
         Some(Self {
             conversation: view.conversation,
-            customer: view.customer.0,
+            customer: Some(view.customer.0),
             queue: view.entered.filter(|_| !is_put_off)?,
             started_at_ms: view.started_at_ms,
             answered_at_ms: view.answered_at_ms,
@@ -122,7 +124,13 @@ pub(crate) async fn build_report(
         let (_, agents) = engine::service::reads::routing_config(state, tenant).await?;
         presences.retain(|(agent, ..)| agents.get(agent).is_some_and(|settings| scope.has_agent(settings)));
     }
-    Ok(axum::Json(minutes.day(all.into_values().collect(), &presences, now_ms)))
+    let mut report = minutes.day(all.into_values().collect(), &presences, now_ms);
+    if !may_see_customers(identity) {
+        for wait in &mut report.longest {
+            wait.customer = None;
+        }
+    }
+    Ok(axum::Json(report))
 }
 
 /// The start (inclusive) and end (exclusive) of a report, in Unix milliseconds.
@@ -199,7 +207,7 @@ mod tests {
         let ms = |seconds: u64| 600_000 + seconds * 1_000;
         let wait = |id, queue, began, answered: Option<u64>, ended: Option<u64>| IntradayWait {
             conversation: ConversationId(id),
-            customer: String::new(),
+            customer: None,
             queue: QueueId(queue),
             started_at_ms: ms(began),
             answered_at_ms: answered.map(ms),

@@ -1,10 +1,10 @@
 //! The wallboard, a live overview of a tenant's queues and agents. Each node caches a tenant's wallboard for about a
-//! second, and all viewers with the same queues share the cached copy.
+//! second, and all viewers with the same access share the cached copy.
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::reports::wallboard::{BoardAgent, BoardCounts, BoardWaiting, WallboardSnapshot};
+use engine::reports::wallboard::{BoardAgent, BoardCounts, WallboardSnapshot};
 use engine::{AppState, query};
 use protocol::access::{Identity, QueueScope};
 use routing::ids::{ConversationId, QueueId, TenantId};
@@ -16,6 +16,7 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::may_see_customers;
 use crate::model::report::{PresenceCounts, share};
 
 /// A live overview of a tenant's queues and agents.
@@ -37,9 +38,23 @@ pub struct Wallboard {
     /// The status of up to 5,000 agents. If there are more, signed-out agents are omitted first.
     pub agents: Vec<BoardAgent>,
     /// The ten conversations that have waited longest, longest first.
-    pub longest: Vec<BoardWaiting>,
+    pub longest: Vec<WallboardWaiting>,
     /// The public URLs of the cluster's nodes. A client can fail over to any of them.
     pub nodes: Vec<String>,
+}
+
+/// A waiting conversation on the wallboard.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct WallboardWaiting {
+    /// The ID of the waiting conversation.
+    pub conversation: ConversationId,
+    /// The ID of the waiting customer. Omitted unless the caller has `conversations:read` or `contacts:read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub customer: Option<String>,
+    /// The queue in which the conversation is waiting.
+    pub queue: QueueId,
+    /// The time that the conversation has waited so far, in milliseconds.
+    pub waited_ms: u64,
 }
 
 /// The status of one queue on the wallboard.
@@ -96,7 +111,13 @@ impl From<&Metrics> for WallboardMetrics {
 }
 
 impl Wallboard {
-    fn of(board: WallboardSnapshot, nodes: Vec<String>) -> Self {
+    fn of(board: WallboardSnapshot, nodes: Vec<String>, shows_customers: bool) -> Self {
+        let longest = board.longest.into_iter().map(|waiting| WallboardWaiting {
+            conversation: waiting.conversation,
+            customer: shows_customers.then_some(waiting.customer),
+            queue: waiting.queue,
+            waited_ms: waiting.waited_ms,
+        });
         let queues = board.live.queues.into_iter().zip(board.queues);
         let queues = queues.map(|(recent, queue)| WallboardQueue {
             id: recent.queue,
@@ -115,7 +136,7 @@ impl Wallboard {
             queues: queues.collect(),
             presences: board.live.agents.into(),
             agents: board.agents,
-            longest: board.longest,
+            longest: longest.collect(),
             nodes,
         }
     }
@@ -123,7 +144,7 @@ impl Wallboard {
 
 /// A cache of each tenant's wallboard, serialized as JSON. Clones share the same underlying cache.
 #[derive(Clone)]
-pub struct WallboardCache(TtlCache<(TenantId, QueueScope), Bytes>);
+pub struct WallboardCache(TtlCache<(TenantId, QueueScope, bool), Bytes>);
 
 impl Default for WallboardCache {
     fn default() -> Self {
@@ -132,10 +153,11 @@ impl Default for WallboardCache {
 }
 
 pub(crate) async fn wallboard_response(state: &AppState, identity: &Identity) -> Result<Response, Problem> {
+    let key = (identity.tenant, identity.queues.clone(), may_see_customers(identity));
     let json = state
         .extension::<WallboardCache>()
         .0
-        .get_or_load((identity.tenant, identity.queues.clone()), load(state, identity))
+        .get_or_load(key, load(state, identity))
         .await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
@@ -143,7 +165,8 @@ pub(crate) async fn wallboard_response(state: &AppState, identity: &Identity) ->
 async fn load(state: &AppState, identity: &Identity) -> Result<Bytes, Problem> {
     let (now_ms, scope) = (now_ms(), identity.queues.clone());
     let board = state.query(identity.tenant, query::Wallboard { now_ms, scope }).await?;
-    let body = Wallboard::of(*board, state.backend.metadata().nodes.values().cloned().collect());
+    let nodes = state.backend.metadata().nodes.values().cloned().collect();
+    let body = Wallboard::of(*board, nodes, may_see_customers(identity));
     let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
     Ok(json.into())
 }

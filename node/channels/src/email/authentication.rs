@@ -23,7 +23,15 @@ pub(super) fn is_authenticated(raw: &[u8], authserv_id: &str, from: &str) -> boo
     let header = without_comments_and_strings(&header).to_ascii_lowercase();
     let mut results = header.split(';');
     let server = results.next().and_then(|first| first.split_ascii_whitespace().next());
-    server.is_some_and(|server| server.eq_ignore_ascii_case(authserv_id)) && results.any(|one| passes(one, domain))
+    server.is_some_and(|server| server.eq_ignore_ascii_case(authserv_id))
+        && !results.clone().any(is_dmarc_failure)
+        && results.any(|one| passes(one, domain))
+}
+
+/// Returns whether one result is `dmarc=fail`, which overrides any pass.
+fn is_dmarc_failure(result: &str) -> bool {
+    let mut words = result.split('=').flat_map(str::split_ascii_whitespace);
+    words.next() == Some("dmarc") && words.next() == Some("fail")
 }
 
 /// Returns whether one result, such as `dkim=pass header.d=example.org`, is a pass for `domain`.
@@ -97,6 +105,7 @@ mod tests {
             "mx.shop.example; dmarc=pass (p=none) header.from=example.org",
             "MX.shop.example 1; spf=fail;\r\n\tdkim=pass header.d=Example.org header.s=one",
             "mx.shop.example; dkim=pass header.i=@example.org",
+            "mx.shop.example; dkim=pass header.d=example.org; dmarc=none",
             "mx.shop.example; spf=pass (a (nested) comment) smtp.mailfrom=bounce@example.org",
         ] {
             assert!(check(results), "{results}");
@@ -109,6 +118,8 @@ mod tests {
             "mx.example.net; dmarc=pass header.from=example.org",
             "mx.shop.example.example.net; dmarc=pass header.from=example.org",
             "mx.shop.example; dmarc=fail header.from=example.org",
+            "mx.shop.example; spf=pass smtp.mailfrom=x@example.org; dmarc=fail",
+            "mx.shop.example; DMARC = Fail (p=none) header.from=example.org; dkim=pass header.d=example.org",
             "mx.shop.example; dmarc=pass header.from=example.net",
             "mx.shop.example; dkim=pass header.d=notexample.org",
             "mx.shop.example; spf=pass smtp.mailfrom=example.org@example.net",

@@ -414,3 +414,28 @@ async fn an_address_that_an_agent_adds_is_unverified() {
     let landed = deliver(&rig, HANA, AUTHENTICATED, None, "first").await;
     assert_eq!(landed["customer"], format!("email:{HANA}"));
 }
+
+#[tokio::test]
+async fn erasure_covers_email_with_a_different_reply_to() {
+    let rig = rig().await;
+    let real = deliver(&rig, HANA, AUTHENTICATED, None, "first").await;
+    let claimed = deliver(&rig, HANA, "Reply-To: hana@example.net\r\n", None, "second").await;
+    let form = deliver(&rig, MAILBOX, "Reply-To: ken@example.net\r\n", None, "third").await;
+    let staff = supervisor();
+    for (address, count) in [(HANA, 2), ("hana@example.net", 1), (MAILBOX, 0)] {
+        let path = format!("/v1/contacts?address={address}&channel=email");
+        let found = rig.get(&path, &staff).await.ok();
+        assert_eq!(found["customers"].as_array().unwrap().len(), count, "{address}");
+    }
+    let path = |conversation: &Value| format!("/v1/conversations/{}", id(conversation));
+    for conversation in [&real, &claimed] {
+        let close = format!("{}/close", path(conversation));
+        rig.post(&close, &staff, json!({})).await.ok();
+    }
+    let owner = rig.session_with_role("owner").await;
+    let contact = format!("/v1/contacts/email:{HANA}");
+    rig.call("DELETE", &contact, &owner.bearer, Value::Null).await.ok();
+    for (conversation, status) in [(&real, 404), (&claimed, 404), (&form, 200)] {
+        assert_eq!(rig.get(&path(conversation), &staff).await.status, status);
+    }
+}

@@ -38,6 +38,18 @@ pub struct Profile {
     pub changed_at_ms: Millis,
 }
 
+impl Profile {
+    /// Returns the addresses at which to write to the contact. A `Reply-To` address replaces an unverified `From`.
+    pub fn reply_addresses(&self) -> impl Iterator<Item = (&(Channel, String), &VerificationSource)> {
+        let has_reply_to = self
+            .addresses
+            .values()
+            .any(|source| *source == VerificationSource::ReplyTo);
+        let addresses = self.addresses.iter();
+        addresses.filter(move |(_, source)| !has_reply_to || **source != VerificationSource::FromHeader)
+    }
+}
+
 impl Paged for Profile {
     fn text_bytes(&self) -> usize {
         let fields = self.fields.iter().map(|(name, value)| match value {

@@ -72,8 +72,7 @@ pub struct BoardAgent {
 }
 
 /// A waiting conversation on the wallboard.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = WallboardWaiting)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoardWaiting {
     /// The ID of the waiting conversation.
     pub conversation: ConversationId,

@@ -195,6 +195,9 @@ async fn a_setup_link_is_issued_only_until_an_owner_has_joined() {
     let session = anonymous(&node, "/v1/invitations/accept", body).await.ok();
     assert_eq!((&session["name"], &session["role"]), (&json!("Olga"), &json!("owner")));
     assert_eq!(invite(&node, request).await.problem(), (409, "already_exists"));
+    let path = workspace(&format!("agents/{}", link["agent"].as_str().unwrap()));
+    let owner = node.admin("GET", &path, None).await.ok();
+    assert_eq!(owner["settings"]["capacity"]["total"], 3);
 }
 
 #[tokio::test]

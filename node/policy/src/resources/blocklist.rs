@@ -52,18 +52,34 @@ impl Resource for BlocklistEntry {
         };
         let values = [&self.contact, &self.email, &self.phone, &self.network];
         let (field, error) = if values.into_iter().flatten().count() != 1 {
-            ("contact", "set exactly one of `contact`, `email`, `phone` and `network`")
+            (
+                "contact",
+                "set exactly one of `contact`, `email`, `phone` and `network`",
+            )
         } else if self.email.as_deref().is_some_and(|email| !is_email(email)) {
             ("email", "use an address or a domain, such as `spam.example`")
         } else if self.phone.as_deref().is_some_and(|phone| !is_phone(phone)) {
-            ("phone", "use a number such as `+12025550123`, or a prefix such as `+1900*`")
+            (
+                "phone",
+                "use a number such as `+12025550123`, or a prefix such as `+1900*`",
+            )
         } else if self.network.as_deref().is_some_and(|text| network(text).is_none()) {
             ("network", "use an IP address, or a range such as `192.0.2.0/24`")
+        } else if self.network.as_deref().and_then(network).is_some_and(is_too_wide) {
+            (
+                "network",
+                "a range can be at most as wide as /8 for IPv4 or /16 for IPv6",
+            )
         } else {
             return None;
         };
         Some((field, error.to_owned()))
     }
+}
+
+/// Returns whether blocking a range would shut out a large part of the internet.
+fn is_too_wide(range: IpNet) -> bool {
+    range.prefix_len() < if range.addr().is_ipv4() { 8 } else { 16 }
 }
 
 fn network(text: &str) -> Option<IpNet> {
@@ -184,6 +200,17 @@ mod tests {
         assert!(list.blocks_phone("+19005550123", 0) && !list.blocks_phone("+12025550123", 0));
         let blocks = |address: &str| list.blocks_address(address.parse().unwrap(), 0);
         assert!(blocks("::ffff:192.0.2.1") && !blocks("198.51.100.1"));
+    }
+
+    #[test]
+    fn very_wide_ranges_are_refused() {
+        let is_valid = |range: &str| entry(json!({"network": range})).validation_error().is_none();
+        assert!(["10.0.0.0/8", "2001::/16", "192.0.2.1"].into_iter().all(is_valid));
+        assert!(
+            !["0.0.0.0/0", "10.0.0.0/7", "::/0", "2000::/15"]
+                .into_iter()
+                .any(is_valid)
+        );
     }
 
     #[test]

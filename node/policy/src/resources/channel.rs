@@ -550,6 +550,15 @@ impl Resource for ChannelAccount {
                 if !is_address {
                     return Some(("email", format!("`{}` is not a valid email address", mail.address)));
                 }
+                // Tenants own their LMTP domains, so a domain must have only one spelling, apart from case.
+                let is_label = |label: &str| {
+                    !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+                };
+                let domain = mail.address.split_once('@').map_or("", |(_, domain)| domain);
+                if mail.imap.is_none() && !domain.split('.').all(is_label) {
+                    let why = "write the domain of `address` in ASCII (`xn--` for an international name), without a trailing dot";
+                    return Some(("email", why.to_owned()));
+                }
                 // Only secrets are encrypted and hidden, so a URL must not carry a password.
                 if mail.imap.iter().chain([&mail.smtp]).any(|url| url.contains('@')) {
                     let why = "`smtp` and `imap` must not contain credentials; set `user`, and set `password` to the name of a secret";

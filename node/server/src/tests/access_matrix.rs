@@ -1,8 +1,9 @@
 //! Access control tests that are generated from the API description.
 //!
-//! Every operation and frame is tried as every [principal](principals), with two checks:
+//! Every operation and frame is tried as every [principal](principals), with three checks:
 //!
 //! - The request reaches its handler if and only if the principal meets the declared requirement.
+//! - No request causes a server error.
 //! - An outsider, who has no access to the conversations of the [fixture], can neither read nor change them, their
 //!   contacts or their files.
 //!
@@ -124,6 +125,11 @@ fn violation(
     principal: &Principal,
     outcome: &Outcome,
 ) -> Option<&'static str> {
+    // The test node is in no cluster, which the readiness probe and the operator's routes report.
+    let needs_cluster = operation.path == "/readyz" || operation.requirement() == "operator";
+    if outcome.status >= 500 && !(needs_cluster && matches!(outcome.status, 502 | 503)) {
+        return Some("caused a server error");
+    }
     let is_refusal = matches!(outcome.status, 401 | 403 | 404);
     if !is_admitted(operation, port, principal) {
         // Another method of the same path may be served.

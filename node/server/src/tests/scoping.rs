@@ -1,5 +1,8 @@
 //! Tests that queues and teams limit lists, searches, contacts and reports.
 
+use std::sync::atomic::Ordering;
+
+use protocol::access::Permission;
 use routing::command::Command;
 use routing::ids::QueueId;
 use routing::settings::QueueSettings;
@@ -259,4 +262,34 @@ async fn a_legal_hold_prevents_merges_and_the_removal_of_addresses() {
     rig.call("DELETE", hold, &sue, Value::Null).await.ok();
     remove_address(&rig, "al", &sue).await.ok();
     merge(&rig, "unmerge", "al", "bo").await.ok();
+}
+
+#[tokio::test]
+async fn reports_name_customers_only_to_those_who_may_read_them() {
+    let rig = rig().await;
+    let now_ms = runtime::clock::now_ms();
+    rig.node.began_ms.store(now_ms, Ordering::Relaxed);
+    start(&rig, "hana", QUEUE).await;
+    let with_contacts = rig.api_key(&[Permission::ReportsRead, Permission::ContactsRead]).await;
+    let reports_only = rig.api_key(&[Permission::ReportsRead]).await;
+    let (from_ms, until_ms) = (now_ms - 3_600_000, now_ms + 3_600_000);
+    let intraday = format!("/v1/reports/intraday?from_ms={from_ms}&until_ms={until_ms}");
+    for path in ["/v1/reports/wallboard", intraday.as_str()] {
+        assert_eq!(
+            rig.get(path, &with_contacts).await.ok()["longest"][0]["customer"],
+            "hana"
+        );
+        let report = rig.get(path, &reports_only).await.ok();
+        assert!(report["longest"][0]["conversation"].is_string(), "{report}");
+        assert!(!report.to_string().contains("hana"), "{report}");
+    }
+}
+
+#[tokio::test]
+async fn an_api_key_can_read_its_own_scopes() {
+    let rig = rig().await;
+    let key = rig.api_key(&[Permission::ReportsRead]).await;
+    let me = rig.get("/v1/me", &key).await.ok();
+    assert_eq!(me["role"], "api_key");
+    assert_eq!(me["api_key"]["scopes"], json!(["reports:read"]));
 }

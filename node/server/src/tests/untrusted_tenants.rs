@@ -77,6 +77,17 @@ async fn a_tenant_cannot_take_another_tenants_mailbox() {
     assert_eq!(response.problem(), (409, "already_exists"));
     put(&node, OWN_TENANT, path, account).await.ok();
 
+    for domain in [
+        "shop.example.",
+        "shop.example ",
+        "ｓhop.example",
+        "shop。example",
+        "shop.example@a.example",
+    ] {
+        let respelled = mailbox(&format!("support@{domain}"), "smtp://mail.example");
+        assert_eq!(put(&node, OTHER_TENANT, path, respelled).await.status, 422, "{domain}");
+    }
+
     // An IMAP account receives only what its own password opens.
     copy["email"]["imap"] = json!("imaps://mail.example");
     put(&node, OTHER_TENANT, path, copy).await.ok();

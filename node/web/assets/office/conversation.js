@@ -11,7 +11,8 @@ import { credential, withCredential } from "/web/session.js";
 /** With more agents than this they are in a list. */
 const BUTTONS_MAX = 12;
 
-export const customerName = ({ customer, attributes }) => called(customer, { visitor: t("Visitor") }, attributes);
+export const customerName = ({ conversation, customer, attributes }) =>
+  (customer ? called(customer, { visitor: t("Visitor") }, attributes) : conversation);
 
 /** `known`: sentences that the page has of it. */
 export async function openConversation(id, known = []) {

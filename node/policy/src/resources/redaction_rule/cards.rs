@@ -135,14 +135,15 @@ fn is_grouped_like_a_card(groups: &[Group], length: usize) -> bool {
         return true;
     }
     let uses = |link| groups[1..].iter().any(|group| group.link == Some(link));
-    // Dots or slashes mixed with other separators indicate decimals or dates.
+    // Dots or slashes mixed with other separators indicate decimals or dates, unless the groups are those of a card.
     let styles = [
         uses(Link::Space) || uses(Link::Dash),
         uses(Link::Dot),
         uses(Link::Slash),
     ];
     if styles.into_iter().filter(|is_used| *is_used).count() > 1 {
-        return false;
+        let lengths: Vec<usize> = groups.iter().map(|group| group.length).collect();
+        return matches!(lengths[..], [4, 4, 4, 3 | 4] | [4, 4, 4, 4, 3] | [4, 6, 4 | 5]);
     }
     let fits = |breaks: &[usize]| {
         let (mut position, mut is_wrapped) = (groups[0].length, false);

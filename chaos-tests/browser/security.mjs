@@ -1,4 +1,4 @@
-// Tests that what a stranger types cannot break the agent workspace, run in it, or pass as verified. The other security
+// Tests that what a visitor types cannot break the agent workspace, run in it, or pass as verified. The other security
 // cases are in `chaos-tests/counterparts/security`. `--case NAME` runs a single case.
 
 import assert from "node:assert/strict";
@@ -70,17 +70,17 @@ function actions(scene, name) {
 const CASES = {
   /** A visitor's rich message with the wrong shape is rejected or shown as text, and the agent's other chats continue. */
   async workspace_survives_a_malformed_rich_message(scene, { visitor, start, say, tryRich, workspace }) {
-    const [hana, stranger] = [scene.token("customer", "hana"), await visitor()];
-    const [good, bad] = [await start(hana, "first question"), await start(stranger, "hello")];
+    const [hana, attacker] = [scene.token("customer", "hana"), await visitor()];
+    const [good, bad] = [await start(hana, "first question"), await start(attacker, "hello")];
     const tab = await workspace(good, bad);
     await tab.hits("#list li", "hana");
     const shapes = [{ cards: [null] }, { cards: "x" }, { choices: [null] }, { form: [null] }, { text: {} }];
     for (const [number, shape] of shapes.entries()) {
-      await tryRich(bad, stranger, { text: "hi", ...shape });
+      await tryRich(bad, attacker, { text: "hi", ...shape });
       await say(good, hana, `question ${number}`);
       await tab.sees(`question ${number}`, "body");
     }
-    await say(bad, stranger, "still here");
+    await say(bad, attacker, "still here");
     await tab.run("window.isStale = true; location.reload()");
     await tab.has("the page has reloaded", "!window.isStale");
     await tab.listsAll();
@@ -113,12 +113,12 @@ const CASES = {
 
   /** Markup in names, messages, file names and email is shown as text, and a `javascript:` URL never becomes a link. */
   async workspace_shows_markup_as_text(scene, { visitor, start, say, tryRich, upload, email, workspace }) {
-    const [markup, script, stranger] = ["<img src=x id=planted>", "javascript:void(0)", await visitor()];
-    const chat = await start(stranger, markup, { name: markup, page: script, [markup]: markup });
-    await upload(chat, stranger, markup);
-    await tryRich(chat, stranger, { text: "links", cards: [{ title: markup, link: script, image: script }] });
-    await tryRich(chat, stranger, { text: markup, cards: [{ title: markup }] });
-    await say(chat, stranger, "by chat");
+    const [markup, script, attacker] = ["<img src=x id=planted>", "javascript:void(0)", await visitor()];
+    const chat = await start(attacker, markup, { name: markup, page: script, [markup]: markup });
+    await upload(chat, attacker, markup);
+    await tryRich(chat, attacker, { text: "links", cards: [{ title: markup, link: script, image: script }] });
+    await tryRich(chat, attacker, { text: markup, cards: [{ title: markup }] });
+    await say(chat, attacker, "by chat");
     const headers = ["From: hana@example.org", `Reply-To: "${markup}" <ken@example.org>`, `Subject: ${markup}`, "Message-ID: <1@example.org>"];
     const tab = await workspace(chat, await email(headers, `by email ${markup}`));
     for (const [text, isChat] of [["by chat", true], ["by email", false]]) {

@@ -1,4 +1,4 @@
-"""Tests security and privacy from outside, as a stranger, a customer, a member of staff and another tenant.
+"""Tests security and privacy from outside, as a visitor, a customer, a member of staff and another tenant.
 
     cargo xtask suite security
     python3 chaos-tests/counterparts/security --kaiwa target/debug/kaiwa [TOPIC | CASE ...]

@@ -7,15 +7,15 @@ from fixture import Tenant, case, shop
 
 @case
 def reply_to_does_not_prove_identity(server):
-    """A stranger's email with a customer's address in `Reply-To` does not enter that customer's conversation."""
+    """A third party's email with a customer's address in `Reply-To` does not enter that customer's conversation."""
     for is_authentic in (False, True):
         tenant = Tenant(server, shop())
         tenant.email("hana@example.org", "My order", "When will it arrive?", is_authentic=is_authentic)
         (thread,) = tenant.conversations()
-        tenant.email("stranger@example.net", "Re: My order", "Send it to my new address.", is_authentic=is_authentic, Reply_To="hana@example.org")
+        tenant.email("attacker@example.net", "Re: My order", "Send it to my new address.", is_authentic=is_authentic, Reply_To="hana@example.org")
         assert "new address" not in tenant.transcript(thread), "the email joined her conversation"
         (separate,) = set(tenant.conversations()) - {thread}
-        assert "stranger@example.net" in tenant.transcript(separate), "staff cannot see the real sender"
+        assert "attacker@example.net" in tenant.transcript(separate), "staff cannot see the real sender"
         assert tenant.get(separate, "/integration?name=shop")["unconfirmed"], "her orders are shown as the sender's"
 
 
@@ -101,7 +101,7 @@ def stranger_in_a_thread_gets_no_replies(server):
     tenant.email("thread@example.org", "Re: My order", "By header.", tenant.reply_address(thread), Reply_To="redirected@example.net")
     tenant.assign(thread)
     tenant.say(thread, tenant.ann, "Tomorrow.").require()
-    strangers = ("same-subject@example.net", "knows-id@example.net", "redirected@example.net")
-    until("the reply is sent", lambda: any(map(server.smtp.to, ("thread@example.org", *strangers))))
-    assert "By subject" not in tenant.transcript(thread), "a stranger joined by subject"
-    assert not within(1, lambda: any(map(server.smtp.to, strangers))), "a stranger got the reply"
+    third_parties = ("same-subject@example.net", "knows-id@example.net", "redirected@example.net")
+    until("the reply is sent", lambda: any(map(server.smtp.to, ("thread@example.org", *third_parties))))
+    assert "By subject" not in tenant.transcript(thread), "a third party joined by subject"
+    assert not within(1, lambda: any(map(server.smtp.to, third_parties))), "a third party got the reply"

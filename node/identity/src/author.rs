@@ -1,4 +1,4 @@
-//! Limits single sign-on settings and account links to the current access of whoever created them.
+//! Limits single sign-on settings and account links to the current access of their author.
 
 use engine::AppState;
 use engine::http::api_key::current_access;

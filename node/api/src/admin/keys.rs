@@ -105,7 +105,7 @@ pub async fn put(
     PathParams((tenant, kid)): PathParams<(TenantId, String)>,
     JsonBody(SigningKeyRequest { algorithm, material }): JsonBody<SigningKeyRequest>,
 ) -> Result<StatusCode, Problem> {
-    // Whoever holds a token key can sign a token for any supervisor.
+    // Anyone with a token key can sign a token for any supervisor.
     if !admin
         .clone()
         .within(tenant)

@@ -59,7 +59,7 @@ async fn change_account_email(
     JsonBody(body): JsonBody<AccountEmailChange>,
 ) -> Result<StatusCode, Problem> {
     let by = admin.within(tenant);
-    // Whoever sets the address can request a password reset email, so the rules of account recovery apply.
+    // Setting the address allows requesting a password reset email, so the rules of account recovery apply.
     if !matches!(by.who, IdentityKind::Operator(_)) && session_owner(&by)?.1 == agent {
         reauthenticate(&state, &by, body.password.as_deref()).await?;
     }

@@ -173,7 +173,7 @@ impl<'a> Admission<'a> {
                 Err(SsoError::LinkRequired)
             } else {
                 account.sso = Some(self.binding.clone());
-                // An outstanding invitation would let whoever holds it add a password to the account.
+                // An outstanding invitation would let its holder add a password to the account.
                 account.tokens.clear();
                 Ok(())
             })

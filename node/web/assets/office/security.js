@@ -43,7 +43,7 @@ async function rolesPanel() {
     who: t("{} agents", agents.filter(({ settings }) => settings.role === name).length),
   }));
   return panel(t("Roles"), table(["role", "rights", "who"].map((name) => plain(name)), rows),
-    can("members:write") ? make("a", { href: "?page=agents" }, t("Make somebody a supervisor")) : "");
+    can("members:write") ? make("a", { href: "?page=agents" }, t("Make someone a supervisor")) : "");
 }
 
 async function showRoles(view) {

@@ -323,7 +323,7 @@ const ja = {
   "Supervisor": "スーパーバイザー",
   "Administrator": "管理者",
   "{} agents": "{} 人",
-  "Make somebody a supervisor": "スーパーバイザーを設定する",
+  "Make someone a supervisor": "スーパーバイザーを設定する",
   "Your company's login (OpenID Connect)": "会社のログイン（OpenID Connect）",
   "Register this redirect URI with your identity provider:": "このリダイレクト URI を ID プロバイダーに登録してください。",
   "The provider can grant only permissions that you have. Owners link their own accounts.": "プロバイダーが付与できるのは、あなたが持つ権限だけです。オーナーは自分でアカウントを連携します。",

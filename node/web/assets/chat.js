@@ -11,7 +11,7 @@ function begin({ token }) {
   const refused = (code, detail) => {
     talk.end();
     $("login").before(Object.assign(document.createElement("main"), { id: "page" }));
-    ask(`${detail} (${code})`, begin);
+    ask(say.errors[code] ?? `${detail} (${code})`, begin);
   };
   const talk = new Talk(token, say, { refused, unread: waits });
   $("page").replaceWith(talk.root);

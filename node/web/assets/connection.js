@@ -78,8 +78,6 @@ class DistantSocket {
 }
 
 export class Connection {
-  /** on: { status("connecting", "lost" or null), welcome(frame), frame(frame), changed(conversation), refused(code, detail) }, and, if there is
-   *  a way to get another token when this one has ended, renew(): its promise. `home` is a node, `place` tells apart who is on one site. */
   constructor(token, on, { home = location.origin, place = location.pathname } = {}) {
     this.token = token;
     this.on = on;
@@ -293,9 +291,9 @@ export class Connection {
 
   refuse(code, detail) {
     this.hangUp();
-    const refused = () => {
+    const refused = (error) => {
       this.ended = true;
-      this.on.refused(code, detail);
+      this.on.refused(error?.code ?? code, detail);
     };
     if (code !== "token_expired" || !this.on.renew) return refused();
     this.asleep = true; // nothing connects with the old one
@@ -431,6 +429,7 @@ export class Connection {
   }
 
   error(frame) {
+    if (frame.code === "rate_limited" && (!this.greeted || this.out.has(frame.id))) this.on.limited?.();
     if (!this.greeted) {
       if (frame.retry_after_ms === undefined) this.refuse(frame.code, frame.detail);
       return;

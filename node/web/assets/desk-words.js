@@ -187,7 +187,7 @@ const en = {
 
   events: {
     joined: (who) => `${who} joined`,
-    redacted: () => "An entry was redacted",
+    redacted: () => "Content was redacted",
     took_over: (who) => `${who} took over`,
     left: (who, why) => `${who} left${why ? ` (${why})` : ""}`,
     moved: (queue) => `Moved to ${queue}`,

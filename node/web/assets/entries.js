@@ -18,6 +18,9 @@ export function noteFailure(known, { content }) {
   if (content.kind === "undelivered") (known.undelivered ??= new Set()).add(content.of);
 }
 
+/** Sets the placeholders of redacted text apart from what the author wrote. */
+const markRedactions = (text = "") => text.split(/(\[redacted\])/).map((part, index) => (index % 2 ? element("span", "redacted", part) : part));
+
 export const writerOf = ({ kind, author, agent }) => (["note", "whisper"].includes(kind) ? agent : author?.agent);
 
 export class Entries {
@@ -94,7 +97,7 @@ export class Entries {
     const among = kind === "note" || kind === "whisper"; // not for the customer
     const agent = writerOf(content);
     const [said, old] = body ? (agent ? [plain(body), ""] : parted(plain(body))) : [];
-    const item = element("li", `entry${among || thirdParty ? " note" : ""}${agent ? " mine" : ""}`, said);
+    const item = make("li", { className: `entry${among || thirdParty ? " note" : ""}${agent ? " mine" : ""}` }, ...markRedactions(said));
     if (old) item.append(make("details", {}, element("summary", "", say.quoted), old));
     if (isFile) item.append(shownFile(this.api(), content));
     const label = among && (kind === "note" ? say.note_by : say.whispers)(content.api_key ?? names.agent(agent));

@@ -6,7 +6,6 @@ import { own } from "/web/words.js";
 
 const LANGUAGES = { en: "English", ja: "日本語", de: "Deutsch", es: "Español" };
 
-/** The elements, by their ids. */
 export function build(say, { title, greeting, fields }) {
   const button = (id, text, more) => make("button", { id, type: "button", hidden: true, ...more }, text);
   const languages = Object.entries(LANGUAGES).map(([code, name]) => make("option", { value: code }, name));
@@ -80,8 +79,6 @@ function address(text) {
 }
 
 export class Talk {
-  /** `home`: a node, if the page is of others, and `place` what tells sites apart there. `widget`: the tenant's resource. `attributes()`: what
-   *  else is told of a new conversation. on: { refused(code, detail), unread(count), entry(entry), renew()?, outdated()? } */
   constructor(token, say, on, { home, place, widget = {}, attributes = () => ({}), isSeen = () => !document.hidden && document.hasFocus() } = {}) {
     Object.assign(this, { say, on, attributes, isSeen });
     this.title = own(widget.title, say.code, say.chat);
@@ -98,7 +95,11 @@ export class Talk {
     this.over = new AbortController();
     const renew = on.renew && (() => on.renew(this.connection.token));
     this.connection = new Connection(token, {
-      status: (state) => this.banner(state && say[state]),
+      status: (state) => this.status(state),
+      limited: () => {
+        this.isLimited = true;
+        this.status("lost");
+      },
       welcome: ({ name }) => {
         if (!home) this.$("title").textContent = `${this.title} (${name})`;
         this.show();
@@ -131,12 +132,16 @@ export class Talk {
     return this.root.id === id ? this.root : this.root.querySelector(`#${id}`);
   }
 
-  /** Nothing of it goes on. */
   end() {
     clearInterval(this.looking);
     this.over.abort();
     this.connection.end();
     this.root.remove();
+  }
+
+  status(state) {
+    this.isLimited &&= state;
+    this.banner(this.isLimited ? this.say.errors.rate_limited : this.say[state]);
   }
 
   banner(text) {
@@ -192,12 +197,9 @@ export class Talk {
     this.restore(...this.connection.withdraw("message").map(({ body }) => body.text));
   }
 
-  /** Whether a conversation goes on. */
   isOpen() {
     return this.current !== null && this.views.get(this.current)?.phase !== "closed";
   }
-
-  // ---- what comes
 
   changed(conversation, entry) {
     if (this.current === null) this.choose(conversation);
@@ -208,6 +210,7 @@ export class Talk {
 
   settled(command, answer) {
     const { say } = this;
+    if (this.isLimited) this.status(null);
     if (command.type === "start") this.starting = false;
     if (command.type === "start" && answer.type === "ack") {
       const first = this.$("start-text");
@@ -218,7 +221,7 @@ export class Talk {
       this.saveDraft();
       this.on.started?.();
     }
-    const detail = answer.detail?.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
+    const detail = say.errors[answer.code] ?? answer.detail?.replace(/\d{4}-\d\d-\d\dT[\d:]+Z/, (date) => moment(Date.parse(date), say.code));
     if (command.type === "start" && answer.type === "error") {
       this.banner(say.not_started(detail));
       this.$("availability").textContent = ""; // It may still invite the visitor to write.
@@ -264,7 +267,7 @@ export class Talk {
         break;
       case "error":
         if (frame.code === "unknown_conversation") this.choose(null);
-        else this.banner(`${frame.detail} (${frame.code})`);
+        else this.banner(this.say.errors[frame.code] ?? `${frame.detail} (${frame.code})`);
         break;
     }
     this.show();
@@ -288,13 +291,10 @@ export class Talk {
     return p50_ms === undefined ? say.here : say.would_wait(this.estimate({ p50_ms, p90_ms }));
   }
 
-  /** What the rules look at. */
   beginning() {
     const language = this.$("start-language").value;
     return { ...this.attributes(), ...answersOf(this.$("start-form")), ...(language ? { language } : {}) };
   }
-
-  // ---- what is shown
 
   subtitle(view) {
     const { say } = this;
@@ -434,9 +434,6 @@ export class Talk {
     this.connection.say({ type: "read", conversation: this.current, seq: this.readSent });
   }
 
-  // ---- what is done
-
-  /** Says something, as if it had been typed. */
   speak(text) {
     this.connection.command({ type: "message", conversation: this.current, body: { text } }).catch(() => {}); // shown by `settled`
     this.show();
@@ -446,7 +443,7 @@ export class Talk {
   listen() {
     const { connection, say } = this;
     const $ = (id) => this.$(id);
-    const tell = (error) => this.banner(`${error.detail} (${error.code})`);
+    const tell = (error) => this.banner(say.errors[error.code] ?? `${error.detail} (${error.code})`);
     const command = (type, more) => connection.command({ type, conversation: this.current, ...more }).catch(tell);
     const stopTyping = typist($("text"), (typing) => {
       const { current } = this;

@@ -56,8 +56,6 @@ export function inkOn(color) {
 }
 
 export class Widget {
-  /** `data-widget` of the script is `<tenant>/<name>`, `data-language` what is read, if not what the page's own language says. `early`: answers that
-   *  are on their way, of the widget and its style sheets. */
   static async begin(home, { widget, language }, asked, [first, ...styles]) {
     const sheets = styles.map(async (style) => new CSSStyleSheet().replace(await (await style).text()));
     const answer = await first;
@@ -195,8 +193,19 @@ export class Widget {
     const answer = await fetch(this.path, { method: "POST", headers, body: JSON.stringify({ token: token || undefined, challenge }) });
     const given = await answer.json();
     if (given.code === "challenge_required") return this.visit(token, await (await import("./challenge.js")).solve(this.path));
-    if (!answer.ok) throw new Error(given.detail);
+    if (!answer.ok) throw Object.assign(new Error(given.detail), { code: given.code });
     return given.token;
+  }
+
+  closeButton() {
+    return make("button", { type: "button", className: "minimise", "aria-label": this.say.close, onclick: () => this.turn(false) }, "×");
+  }
+
+  /** Fills the panel while there is no token. */
+  notice(text) {
+    if (this.talk) return;
+    const header = make("header", {}, make("h1", {}, this.panel.ariaLabel), this.closeButton());
+    this.panel.replaceChildren(make("main", { className: "phone" }, header, make("p", { className: "banner", role: "status" }, text)));
   }
 
   async connect() {
@@ -218,13 +227,14 @@ export class Widget {
       outdated: () => this.again(),
       refused: (code, detail) => {
         console.error(`kaiwa: ${detail} (${code})`);
-        // A visitor whom the cluster does not know any more is another one.
-        if (!this.signed && this.kept.token) {
+        const reason = this.say.errors[code];
+        // Replace an invalid token, but never to evade a block or a limit.
+        if (!reason && !this.signed && this.kept.token) {
           this.kept.keep({ token: undefined, isOpen: false });
           this.talk?.recall();
           this.talk?.show();
         }
-        this.talk?.banner(detail);
+        this.talk?.banner(reason ?? detail);
       },
     };
     const attributes = () => ({
@@ -240,8 +250,7 @@ export class Widget {
       widget: this.now.widget,
       isSeen: () => this.isUp && !document.hidden && document.hasFocus(),
     });
-    const close = make("button", { type: "button", className: "minimise", "aria-label": this.say.close, onclick: () => this.turn(false) }, "×");
-    this.talk.$("end").parentElement.append(close);
+    this.talk.$("end").parentElement.append(this.closeButton());
     this.offerNotifications();
     this.talk.$("start-language").value = this.say.code;
     this.panel.replaceChildren(this.talk.root);
@@ -302,7 +311,8 @@ export class Widget {
     this.tell(up ? "open" : "close");
     this.show();
     if (!up) return this.button.focus();
-    await this.connect().catch((error) => console.error(`kaiwa: ${error.message}`));
+    this.notice(this.say.connecting);
+    await this.connect().catch((error) => this.notice(this.say.errors[error.code] ?? this.say.not_started(error.message)));
     this.talk?.show();
     this.talk?.look();
     return this.talk?.$(this.talk.current ? "text" : "start-text").focus({ preventScroll: true });
@@ -314,8 +324,6 @@ export class Widget {
     this.unread = count;
     this.show();
   }
-
-  // ---- what is shown
 
   show() {
     const { say, isUp, unread, now: { widget, availability } } = this;

@@ -195,6 +195,10 @@ await play("accounts", async (scene) => {
 
   // An administrator changes a person's address.
   await visit(japanese, `${origin}/admin?page=agents&id=${agent}`);
+  await japanese.sees(MIA.email, "main dl");
+  assert.match(await japanese.reads("main dl"), /パスワード · 認証アプリ · パスキー：1/);
+  assert.match(await japanese.reads("main"), /2段階認証をリセット/);
+  assert.doesNotMatch(await japanese.reads("main"), /連携を解除/, "the account has no single sign-on link");
   await japanese.hits("main button", "メールアドレスを変更");
   await japanese.look(shot("accounts-change-email-japanese"));
   await submit(japanese, { email: NEW_EMAIL }).then(() => japanese.has("the address is saved", `${japanese.$("#done")}.innerText`));

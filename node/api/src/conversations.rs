@@ -142,6 +142,9 @@ pub async fn start(
         reject_staff_only_field(body.to.is_some(), "/to")?;
     }
     abuse::charge(Budget::Conversations)?;
+    if let Some(typed) = &body.callback {
+        state.check_callback(&identity, typed).await?;
+    }
     let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
     start.tags = tags::validate_tags(&state, identity.tenant, body.tags, "/tags").await?;

@@ -36,7 +36,6 @@ pub mod admin;
 mod contact_changes;
 pub mod contact_export;
 pub mod conversations;
-mod cpu_slots;
 pub mod customers;
 pub mod erasure;
 mod feature;

@@ -9,6 +9,7 @@ pub mod backend;
 pub mod blocklist;
 pub mod classify;
 pub mod commands;
+pub mod cpu_slots;
 pub mod credentials;
 pub mod members;
 pub mod message_text;
@@ -144,6 +145,23 @@ impl AppState {
             customer: Some(customer),
             channel_address: None,
             ip: Client::current().map(|client| client.address()),
+        };
+        self.check_sender(identity.tenant, sender).await
+    }
+
+    /// Checks the address at which a customer asks to be called back against the block list. Staff always pass. A number
+    /// in national format is checked only before it is dialed, when its country is known.
+    ///
+    /// # Errors
+    /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
+    pub async fn check_callback(&self, identity: &Identity, typed: &str) -> Result<(), Problem> {
+        if identity.customer().is_none() {
+            return Ok(());
+        }
+        let address = blocklist::callback_address(typed);
+        let sender = Sender {
+            channel_address: Some(address.as_str()),
+            ..Sender::default()
         };
         self.check_sender(identity.tenant, sender).await
     }
@@ -296,6 +314,9 @@ impl AppState {
     /// Returns an error if access is denied, the frame is not a command, the command is rejected, or the cluster is
     /// unavailable.
     pub async fn execute(&self, identity: &Identity, key: RequestKey, frame: ClientFrame) -> Reply<ReceiptBody> {
+        if let Some(typed) = blocklist::callback_of(&frame) {
+            self.check_callback(identity, typed).await?;
+        }
         let asked = CommandRequest {
             frame,
             instance: key.instance,

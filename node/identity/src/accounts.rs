@@ -8,6 +8,7 @@ mod invitations;
 mod login;
 mod mail;
 mod me;
+mod overview;
 mod passkeys;
 mod password;
 mod recovery;
@@ -63,5 +64,6 @@ impl Feature for AccountsFeature {
         invitations::admin_routes()
             .merge(recovery::admin_routes())
             .merge(email::admin_routes())
+            .merge(overview::admin_routes())
     }
 }

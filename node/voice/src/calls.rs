@@ -151,7 +151,7 @@ impl AuthenticatedLine {
                 });
             }
         };
-        let callback = self.callback(&view, report);
+        let callback = self.callback(&view, report).await?;
         let answered = self.note_answer(&view, report).await?;
         let mut commands = Vec::from_iter(of_caller(&view, report, callback.as_deref()));
         for leg in &report.legs {
@@ -222,10 +222,27 @@ impl AuthenticatedLine {
             .then_some(number)
     }
 
-    fn callback(&self, view: &ConversationView, report: &CallReport) -> Option<String> {
-        let number = self.number(view.callback.as_deref().unwrap_or(&report.from))?;
-        let mut allowed = self.settings.callback_prefixes.iter();
-        allowed.any(|prefix| number.starts_with(prefix)).then_some(number)
+    /// Returns the number at which to call the customer back, unless the line may not dial it or it is blocked.
+    async fn callback(&self, view: &ConversationView, report: &CallReport) -> Result<Option<String>, Problem> {
+        let allowed = &self.settings.callback_prefixes;
+        let number = self.number(view.callback.as_deref().unwrap_or(&report.from));
+        let Some(number) = number.filter(|number| allowed.iter().any(|prefix| number.starts_with(prefix))) else {
+            return Ok(None);
+        };
+        // The caller ID was checked when the call began.
+        if view.callback.is_none() {
+            return Ok(Some(number));
+        }
+        let sender = Sender {
+            channel_address: Some(number.as_str()),
+            ..Sender::default()
+        };
+        let checked = self.state.check_sender(self.tenant, sender).await;
+        match checked {
+            Ok(()) => Ok(Some(number)),
+            Err(problem) if problem.status == 403 => Ok(None),
+            Err(problem) => Err(problem),
+        }
     }
 
     /// Returns the unverified contact for a caller ID. Anyone can spoof one, so it never leads to the number's owner.

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
+use engine::service::cpu_slots::lint;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
@@ -30,7 +31,6 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::unroutable;
-use crate::cpu_slots::lint;
 use crate::policy_versions::{
     PolicyVersionList, PolicyVersionSummary, PolicyView, current_policy, last_versions, policy, records,
 };

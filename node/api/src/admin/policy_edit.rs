@@ -9,6 +9,7 @@
 //! with more specific error codes. The response still reports all of these findings.
 
 use axum::http::StatusCode;
+use engine::service::cpu_slots::lint;
 use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -26,7 +27,6 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::policy::render_findings;
 use super::unroutable;
-use crate::cpu_slots::lint;
 
 /// The options for saving a single item of the routing policy, such as a queue or a calendar.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]

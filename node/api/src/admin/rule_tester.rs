@@ -6,9 +6,10 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::availability::Availability;
+use engine::service::cpu_slots::check_rules;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query};
-use policy::rules::{RoutingOverrides, RuleContext, check_all, fallback_of};
+use policy::rules::{RoutingOverrides, RuleContext, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes, attributes_in};
@@ -91,7 +92,8 @@ pub async fn test_rules(
     let (in_force, agents) = routing_config(&state, tenant).await?;
     let given: Option<Policy> = request.policy.map(Into::into);
     let policy = given.as_ref().unwrap_or(&in_force);
-    if let Some((_, wrong)) = check_all(&policy.rules, policy.fallback.as_ref()).first() {
+    let errors = check_rules(tenant, &policy.rules, policy.fallback.as_ref()).await?;
+    if let Some((_, wrong)) = errors.first() {
         return Err(Problem::unprocessable("bad_rule", wrong.to_string()));
     }
     let customer = CustomerId(request.customer);

@@ -4,9 +4,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
+use engine::service::cpu_slots::check_rules;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
-use policy::rules::{RuleError, check_all};
+use policy::rules::RuleError;
 use policy::settings::{RuleBody, RulesBody};
 use routing::ids::TenantId;
 use routing::settings::Rule;
@@ -65,7 +66,7 @@ pub async fn put(
 ) -> Reply<PolicyEditResponse> {
     let rules: Vec<Rule> = rules.into_iter().map(Into::into).collect();
     let fallback = fallback.map(Into::into);
-    let wrong = check_all(&rules, fallback.as_ref());
+    let wrong = check_rules(tenant, &rules, fallback.as_ref()).await?;
     if let Some((_, first)) = wrong.first() {
         let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "bad_rule", first.to_string());
         problem.errors = wrong.iter().map(|(at, error)| field(*at, error)).collect();

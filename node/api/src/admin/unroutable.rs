@@ -83,7 +83,7 @@ async fn of(
     let waiting = waiting(state, tenant).await?;
     let [before, after] = [before, after].map(|(policy, agents)| (policy.clone(), agents.clone()));
     let find = move || find_unroutable((&before.0, &before.1), (&after.0, &after.1), &waiting);
-    crate::cpu_slots::LINTING.run(tenant, find).await
+    engine::service::cpu_slots::LINTING.run(tenant, find).await
 }
 
 /// Checks a configuration change before it is saved. Returns a `would_be_unroutable` error if it would leave a waiting

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use axum::http::StatusCode;
+use engine::service::cpu_slots::{CpuSlots, check_rules};
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply, query};
-use policy::rules::check_all;
 use policy::settings::PolicyBody;
 use replay::metrics::{Numbers, RunMetrics, recorded};
 use replay::people::People;
@@ -23,7 +23,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::history::HistoryRange;
-use crate::cpu_slots::CpuSlots;
 use crate::policy_versions::policy;
 
 /// How long simulated agents take to respond to an offer. This matches the default of `kaiwa replay run`.
@@ -158,7 +157,8 @@ pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, request: Repl
                 "the policy version to simulate was not found; old versions may have been deleted".to_owned(),
             )
         })?;
-        if let Some((_, wrong)) = check_all(&found.rules, found.fallback.as_ref()).first() {
+        let errors = check_rules(tenant, &found.rules, found.fallback.as_ref()).await?;
+        if let Some((_, wrong)) = errors.first() {
             return Err(no("bad_rule", wrong.to_string()));
         }
         policies.push(found);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use policy::resources::{Blocklist, BlocklistEntry, Resource};
+use protocol::frames::ClientFrame;
 use routing::ids::{CustomerId, TenantId};
 use runtime::cache::TtlCache;
 use runtime::problem::Problem;
@@ -58,6 +59,23 @@ impl Blocklists {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the address at which a frame asks for a callback, if it does.
+pub fn callback_of(frame: &ClientFrame) -> Option<&str> {
+    match frame {
+        ClientFrame::Start { callback, .. } => callback.as_deref(),
+        ClientFrame::Callback { contact, .. } => Some(contact.as_str()),
+        _ => None,
+    }
+}
+
+/// Removes the spaces and punctuation from a typed phone number. An email address is unchanged.
+pub(super) fn callback_address(typed: &str) -> String {
+    match typed.contains('@') {
+        true => typed.to_owned(),
+        false => typed.chars().filter(|c| c.is_ascii_digit() || *c == '+').collect(),
     }
 }
 

@@ -13,6 +13,7 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
 use super::AppState;
+use super::cpu_slots::LINTING;
 use crate::executor::list_resources;
 use crate::query::{self, is_full};
 
@@ -59,7 +60,10 @@ pub async fn channel_findings(
     let accounts: Vec<_> = (resources.into_iter())
         .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
         .collect();
-    Ok(lint_channels(policy, agents, &accounts))
+    let (policy, agents) = (policy.clone(), agents.clone());
+    LINTING
+        .run(tenant, move || lint_channels(&policy, &agents, &accounts))
+        .await
 }
 
 /// Returns a page of transcript entries, starting after `after` and omitting entries that the caller may not see. Also

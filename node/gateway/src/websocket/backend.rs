@@ -48,6 +48,14 @@ pub trait GatewayBackend: CommandExecutor {
     async fn check_customer(&self, _identity: &Identity) -> Result<(), Problem> {
         Ok(())
     }
+
+    /// Checks the address at which a customer asks to be called back against the block list.
+    ///
+    /// # Errors
+    /// Returns `blocked` if an entry matches.
+    async fn check_callback(&self, _identity: &Identity, _typed: &str) -> Result<(), Problem> {
+        Ok(())
+    }
     /// Returns the current permissions of the user of an open connection, who presented `token`. A session outlasts the
     /// token that opened the connection.
     ///

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use engine::query::{AgentStream, WaitStatus};
 use engine::service::abuse::{self, Client};
+use engine::service::blocklist::callback_of;
 use engine::service::commands::{self, CommandRequest, Start};
 use engine::service::scope;
 use engine::subscriptions::inbox::{Inbox, Pushed};
@@ -291,6 +292,10 @@ impl Connection {
             let allowed = match caller.identity.customer() {
                 Some(_) => backend.check_customer(&caller.identity).await.map_err(Box::new),
                 None => Ok(()),
+            };
+            let allowed = match (allowed, callback_of(&asked.frame)) {
+                (Ok(()), Some(typed)) => backend.check_callback(&caller.identity, typed).await.map_err(Box::new),
+                (allowed, _) => allowed,
             };
             let result = match allowed {
                 Err(problem) => Err(*problem),

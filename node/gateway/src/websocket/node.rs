@@ -149,6 +149,10 @@ impl GatewayBackend for NodeBackend {
         self.state.check_customer(identity).await
     }
 
+    async fn check_callback(&self, identity: &protocol::access::Identity, typed: &str) -> Result<(), Problem> {
+        self.state.check_callback(identity, typed).await
+    }
+
     fn permissions_version(&self) -> u64 {
         self.engine.permissions_version()
     }

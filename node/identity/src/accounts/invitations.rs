@@ -58,7 +58,7 @@ fn has_credential(account: &Account) -> bool {
 }
 
 /// Returns the expiry time of an account's invitation, which may have passed.
-fn invited_until(account: &Account) -> Option<u64> {
+pub(super) fn invited_until(account: &Account) -> Option<u64> {
     let token = account
         .tokens
         .iter()

@@ -489,3 +489,29 @@ async fn a_passkey_signs_in_once_per_challenge_until_it_is_removed() {
         (401, "invalid_credentials")
     );
 }
+
+#[tokio::test]
+async fn an_administrator_sees_how_a_person_signs_in_and_no_secrets() {
+    let node = node_with_account().await;
+    let path = |agent: AgentId| workspace(&format!("agents/{agent}/account"));
+    let reader = node.api_key(&[Permission::MembersRead]).await;
+    enable_totp(&node).await;
+    let mut shown = node.get(&path(AIKO), &reader).await.ok();
+    assert!(shown["last_sign_in_at_ms"].take().is_u64());
+    let expected = json!({
+        "email": EMAIL, "has_password": true, "totp_enabled": true, "passkey_count": 0, "sso": false,
+        "invitation_expires_at_ms": null, "last_sign_in_at_ms": null,
+    });
+    assert_eq!(shown, expected);
+
+    let request = json!({"agent": BERT, "email": "bert@example.org"});
+    let link = invite(&node, request).await.ok();
+    let shown = node.get(&path(BERT), &reader).await.ok();
+    assert_eq!(shown["invitation_expires_at_ms"], link["expires_at_ms"]);
+    assert_eq!(shown["has_password"], false);
+
+    let unknown = path(AgentId(runtime::clock::new_id()));
+    assert_eq!(node.get(&unknown, &reader).await.problem(), (404, "unknown_agent"));
+    let agent = node.session_with_role("agent").await;
+    assert_eq!(node.get(&path(AIKO), &agent.bearer).await.status, 403);
+}

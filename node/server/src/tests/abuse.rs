@@ -198,6 +198,21 @@ async fn blocked_contacts_and_networks_are_refused() {
 }
 
 #[tokio::test]
+async fn a_customer_cannot_request_a_callback_to_a_blocked_number() {
+    let rig = rig().await;
+    rig.resource("blocklist", "premium", json!({"phone": "+1900*"}))
+        .await
+        .ok();
+    let (hana, blocked) = (customer("hana"), "+1 (900) 555-0123");
+    let refused = rig.post(START, &hana, json!({"callback": blocked})).await;
+    assert_eq!(refused.problem(), (403, "blocked"));
+    let path = format!("{START}/{}/callback", start(&rig, &hana, json!({})).await);
+    let refused = rig.post(&path, &hana, json!({"contact": blocked})).await;
+    assert_eq!(refused.problem(), (403, "blocked"));
+    rig.post(&path, &hana, json!({"contact": "+1 202 555 0123"})).await.ok();
+}
+
+#[tokio::test]
 async fn visitors_have_their_own_share_of_the_storage() {
     let rig = rig().await;
     let quotas = StateQuotas {

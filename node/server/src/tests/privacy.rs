@@ -176,6 +176,43 @@ async fn a_legal_hold_prevents_erasure_redaction_and_file_deletion() {
 }
 
 #[tokio::test]
+async fn a_legal_hold_extends_to_a_visitor_who_signs_in_as_the_contact() {
+    let rig = crate::tests::rig().await;
+    rig.node.began_ms.store(now_ms(), Ordering::Relaxed);
+    rig.resource("widget", "shop", json!({"origins": ["*"]})).await.ok();
+    let widget = format!("/v1/widgets/{OWN_TENANT}/shop");
+    let request = TestNode::request("POST", &widget, None, Some("{}".to_owned()));
+    let issued = TestNode::send(&rig.public, request).await.ok();
+    let visitor = issued["token"].as_str().unwrap();
+    let closed_chat = async || {
+        let started = rig.post("/v1/conversations", visitor, json!({})).await.ok();
+        let id = started["receipt"]["conversation"].as_str().unwrap();
+        let path = format!("/v1/conversations/{id}");
+        rig.post(&format!("{path}/close"), visitor, json!({})).await.ok();
+        path
+    };
+    let hold = async || {
+        let reason = json!({ "reason": "case 7" });
+        rig.call("PUT", "/v1/contacts/ann/hold", &supervisor(), reason)
+            .await
+            .ok();
+    };
+    let delete = async |path: &str| rig.call("DELETE", path, &supervisor(), json!(null)).await;
+    let archived = closed_chat().await;
+    archive(&rig, &archived);
+    let recent = closed_chat().await;
+    start(&rig).await;
+    hold().await;
+
+    let link = json!({ "visitor": visitor });
+    rig.post("/v1/me/identify", &customer("ann"), link).await.ok();
+    assert_eq!(delete(&recent).await.problem(), HELD);
+    // Conversations that were archived before the link are added when the hold is placed again.
+    hold().await;
+    assert_eq!(delete(&archived).await.problem(), HELD);
+}
+
+#[tokio::test]
 async fn retention_spares_past_and_future_conversations_of_a_held_contact() {
     let rig = crate::tests::rig().await;
     let archived = async || {

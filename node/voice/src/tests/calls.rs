@@ -288,3 +288,19 @@ async fn a_blocked_contact_cannot_call_from_their_number() {
         assert_eq!(plan["conversation"].is_null(), is_blocked, "{from}");
     }
 }
+
+#[tokio::test]
+async fn a_blocked_callback_number_is_not_dialed() {
+    for (typed, dialed) in [("090-2222-0001", None), ("090-3333-0001", Some("+819033330001"))] {
+        let rig = rig().await;
+        rig.resource("blocklist", "range", json!({"phone": "+81902222*"}))
+            .await
+            .ok();
+        let plan = report(&rig, json!({"call": "1", "from": "09011110001", "caller": "up"})).await;
+        let id = plan["conversation"].as_str().unwrap();
+        let path = format!("/v1/conversations/{id}/callback");
+        rig.post(&path, &supervisor(), json!({"contact": typed})).await.ok();
+        let plan = report(&rig, json!({"call": "1", "conversation": id, "caller": "up"})).await;
+        assert_eq!(plan["callback"].as_str(), dialed, "{typed}");
+    }
+}

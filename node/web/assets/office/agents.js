@@ -83,7 +83,7 @@ async function showOne(view, policy) {
   const remove = risky(t("Remove"), t("Remove {}?", settings.name), () => call("DELETE", of(`/agents/${id}`)).then(() => go({ id: null }, t("Removed."))));
   const [back, canEdit] = [button(t("Back"), () => go({ id: null })), can("members:write")];
   root.append(panel("", edited, canEdit ? buttons(button(t("Save"), () => save(), "primary"), anyway, back, isNew ? "" : remove) : buttons(back)),
-    ...(isNew || !canEdit ? [] : [accountPanel(go, id, settings.name), await access(view, id, settings.name)]));
+    isNew ? "" : await accountPanel(go, id, settings.name), isNew || !canEdit ? "" : await access(view, id, settings.name));
 }
 
 export const agents = {

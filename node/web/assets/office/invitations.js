@@ -1,9 +1,10 @@
 // Invitations, and the recovery of other people's accounts.
 
-import { call, can, every, get, of } from "/web/office/api.js";
+import { call, can, every, get, isOperator, of } from "/web/office/api.js";
 import { button, buttons, copyable, panel, plain, popup, quiet, risky, select, table, when } from "/web/office/look.js";
 import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
+import { credential } from "/web/session.js";
 
 function showLink(title, { url, expires_at_ms, emailed, email_error }) {
   popup(title,
@@ -61,17 +62,34 @@ async function invite(go) {
   ], (values) => ({ name: values.get("name"), role: values.get("role"), teams: values.getAll("teams") }));
 }
 
-/** Returns the panel with which an administrator manages how an agent signs in. */
-export function accountPanel(go, agent, name) {
-  const noAccount = (error) => Promise.reject(error.code === "unknown_account" ? new Error(t("This person has no password yet. Invite them instead.")) : error);
-  const remove = (path) => () => call("DELETE", of(`/agents/${agent}/${path}`)).then(() => go({}, t("Saved.")), noAccount);
-  return panel(t("Account"), buttons(
-    button(t("Invite"), () => askAndInvite(go, [], () => ({ agent }))),
-    button(t("Create a password reset link"), () => call("POST", of(`/agents/${agent}/password-reset`), {}).then((link) => showLink(t("Password reset link"), link), noAccount)),
+function accountFacts({ email, has_password, totp_enabled, passkey_count, sso, invitation_expires_at_ms, last_sign_in_at_ms }) {
+  const methods = [has_password && t("Password"), totp_enabled && t("Authenticator app"), passkey_count && t("Passkeys: {}", passkey_count), sso && t("Single sign-on")];
+  const facts = [
+    [t("Email"), email ?? "–"],
+    [t("Sign-in methods"), methods.filter(Boolean).join(" · ") || "–"],
+    [t("Invitation expires"), invitation_expires_at_ms && when(invitation_expires_at_ms)],
+    [t("Last sign-in"), last_sign_in_at_ms ? when(last_sign_in_at_ms) : t("No active session")],
+  ];
+  return make("dl", { className: "meanings" }, ...facts.filter(([, value]) => value).flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
+}
+
+/** Returns the panel that shows how an agent signs in, with the actions that apply to their account. */
+export async function accountPanel(go, agent, name) {
+  const account = await get(`/agents/${agent}/account`);
+  if (!can("members:write")) return panel(t("Account"), accountFacts(account));
+  const { email, has_password, totp_enabled, passkey_count, sso, last_sign_in_at_ms } = account;
+  // People change their own credentials on their account page. Only the operator can add a password to a linked account.
+  const canRecover = email && (isOperator ? has_password || sso : has_password && agent !== credential.person?.agent);
+  const remove = (path) => () => call("DELETE", of(`/agents/${agent}/${path}`)).then(() => go({}, t("Saved.")));
+  const actions = [
+    !has_password && !sso && !passkey_count && button(t("Invite"), () => askAndInvite(go, [], () => ({ agent }))),
+    canRecover && button(t("Create a password reset link"), () => call("POST", of(`/agents/${agent}/password-reset`), {}).then((link) => showLink(t("Password reset link"), link))),
     button(t("Change email address"), () => changeEmail(go, agent, name)),
-    risky(t("Unlink single sign-on"), t("Unlink {} from the identity provider, and sign them out on all devices?", name), remove("sso")),
-    risky(t("Reset two-factor authentication"), t("Remove the authenticator app, recovery codes and passkeys of {}?", name), remove("second-factors")),
-    risky(t("End all sessions"), t("Sign {} out on all devices?", name), remove("sessions"))));
+    sso && risky(t("Unlink single sign-on"), t("Unlink {} from the identity provider, and sign them out on all devices?", name), remove("sso")),
+    canRecover && (totp_enabled || passkey_count) && risky(t("Reset two-factor authentication"), t("Remove the authenticator app, recovery codes and passkeys of {}?", name), remove("second-factors")),
+    last_sign_in_at_ms && risky(t("End all sessions"), t("Sign {} out on all devices?", name), remove("sessions")),
+  ];
+  return panel(t("Account"), accountFacts(account), buttons(...actions.filter(Boolean)));
 }
 
 async function show({ root, go }) {

@@ -78,7 +78,7 @@ function people(scene) {
     async at(ms, ...there) {
       if (cluster.process?.kill("SIGKILL")) await once(cluster.process, "exit");
       const back = ms && { LD_PRELOAD: FAKETIME, FAKETIME: String(Math.ceil((ms - Date.now()) / 1000)), FAKETIME_DONT_FAKE_MONOTONIC: "1" };
-      await cluster.startAlone(options.kaiwa, folder, { ...back, KAIWA_CLUSTER__SHARD_COUNT: "1" });
+      await cluster.startAlone(options.kaiwa, folder, { ...back, KAIWA_CLUSTER__SHARD_COUNT: "1", KAIWA_EGRESS__ALLOW: "127.0.0.1" });
       for (const name of there) await as("agent", name, "/me/sign-in", {});
     },
     async comes(who, topic, channel = "web_chat") {

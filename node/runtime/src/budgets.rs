@@ -63,6 +63,15 @@ pub enum Budget {
 }
 
 impl Budget {
+    /// Returns how much of the allowance `limit` can be spent at once.
+    fn burst(self, limit: NonZeroU32) -> NonZeroU32 {
+        match self {
+            // Five seconds' worth. A whole minute's requests at once would delay everyone else's.
+            Self::Requests => NonZeroU32::new(limit.get() / 12).unwrap_or(NonZeroU32::MIN),
+            _ => limit,
+        }
+    }
+
     /// Returns the name of the budget's setting, its allowance, and the period in which the allowance refills.
     fn terms(self, settings: &AbuseSettings) -> (&'static str, Allowance, Duration) {
         match self {
@@ -197,13 +206,13 @@ impl Budgets {
         let (name, allowance, period) = budget.terms(&self.0.settings);
         for (limiters, scope) in self.0.limiters.iter().zip(self.scopes(consumer, allowance)) {
             let Some((scope, limit)) = scope else { continue };
-            let scope_name = scope.name();
+            let (scope_name, burst) = (scope.name(), budget.burst(limit));
             let limiter = limiters.get_with((budget, scope), || {
                 let quota = Quota::with_period(period / limit.get()).unwrap_or(Quota::per_second(limit));
-                Arc::new(DefaultDirectRateLimiter::direct(quota.allow_burst(limit)))
+                Arc::new(DefaultDirectRateLimiter::direct(quota.allow_burst(burst)))
             });
             // An amount above the limit costs the whole budget. Otherwise it could never be granted.
-            if let Ok(Err(until)) = limiter.check_n(amount.min(limit)) {
+            if let Ok(Err(until)) = limiter.check_n(amount.min(burst)) {
                 metrics::budget_exhausted(name, scope_name);
                 let detail = format!("too many requests; try again later (the {scope_name} limit of `abuse.{name}`)");
                 let wait = until.wait_time_from(limiter.clock().now());
@@ -316,6 +325,15 @@ mod tests {
         let budgets = budgets();
         let addresses = ["2001:db8::1", "2001:db8::2", "192.0.2.1", "192.0.2.2", "198.51.100.1"];
         assert_eq!(addresses.map(|address| granted(&budgets, address)), [2, 0, 2, 1, 10]);
+    }
+
+    #[test]
+    fn requests_cannot_be_spent_at_once() {
+        let mut config = crate::config::settings::blank();
+        config.abuse.requests_per_minute.address = 24;
+        let budgets = Budgets::new(&config);
+        let charge = || budgets.charge(from("192.0.2.1"), Budget::Requests, 1).is_ok();
+        assert_eq!([charge(), charge(), charge()], [true, true, false]);
     }
 
     #[test]

@@ -566,9 +566,9 @@ pub const SETTINGS: &[Setting] = &[
         section: "abuse",
         key: "requests_per_minute",
         kind: Kind::Allowance(|d, v| d.config.abuse.requests_per_minute = v),
-        default: "[600, 6000, 300000]",
+        default: "[600, 1200, 60000]",
         needed: false,
-        doc: "REST requests and WebSocket frames per minute.",
+        doc: "REST requests and WebSocket frames per minute. At most a twelfth of them can be sent at once.",
     },
     Setting {
         section: "abuse",

@@ -8,16 +8,27 @@ node rejects a valid request for a reason that is not listed in `RULES`.
 """
 
 import argparse
+import json
+import re
 import secrets
 import subprocess
 import sys
 import tempfile
+import urllib.request
 from pathlib import Path
 
-from node import ROOT, Node
+from node import ROOT, Node, wait_for
 
 # Excluded because these operations disrupt the node under test or change cluster membership.
 NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoints)"
+
+# These run with an owner's session cookie, because a supervisor's token has no session and lacks their permissions.
+WITH_SESSION = r"/v1/(session|holds|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)|(contacts|conversations)/.*/(export|hold|redact)$)"
+# This ends the session, so it runs after them.
+LOGOUT = r"/v1/logout"
+
+# Each of these gets a tenant of its own, because it would make the other operations fail.
+WITH_OWN_TENANT = ["DELETE /v1/admin/tenants/{tenant}", "PUT /v1/admin/tenants/{tenant}/quotas"]
 
 # Substrings of the errors for constraints that a schema cannot express, such as those between fields, times and
 # settings.
@@ -52,6 +63,21 @@ RULES = [
     "unknown contact field",
     "replay_failed",
     "unknown_driver",
+    "weak_password",
+    "wrong_password",
+    "password_required",
+    "wrong_code",
+    "confirmation_mismatch",
+    "the role `",
+    "`email` is required",
+    "`name` is required",
+    "the expiry time must be in the future",
+    "the team does not exist or lists no queues",
+    "so it cannot be limited to teams",
+    "bytes and no control characters",
+    "passkey_rejected",
+    "passkeys_unavailable",
+    "this is not a valid email address",
     "each priority's accumulation rate must be at least that of the priority below it",
 ]
 
@@ -98,6 +124,30 @@ def main():
         return check(given, Path(folder))
 
 
+def sign_in_owner(node, tenant):
+    """Invites an owner and accepts the invitation. Returns the headers that authenticate the session."""
+    invitation = {"name": "owner", "email": "owner@example.com", "role": "owner", "send_email": False}
+    link = node.ask("POST", f"/v1/admin/tenants/{tenant}/invitations", invitation)["url"]
+    body = json.dumps({"token": re.split("[#=]", link)[-1], "password": secrets.token_urlsafe()}).encode()
+    api = f"http://127.0.0.1:{node.api}/v1"
+    accepted = urllib.request.urlopen(urllib.request.Request(f"{api}/invitations/accept", body, {"Content-Type": "application/json"}))
+    cookie = accepted.headers["Set-Cookie"].split(";")[0]
+    session = json.load(urllib.request.urlopen(urllib.request.Request(f"{api}/session", headers={"Cookie": cookie})))
+    return [f"Cookie: {cookie}", f"X-CSRF-Token: {session['csrf_token']}"]
+
+
+def configuration(node, tenant):
+    """Returns the Schemathesis configuration, which assigns a tenant to each operation."""
+    text = f'[parameters]\n"path.tenant" = "{tenant}"\n'
+    for number, operation in enumerate(WITH_OWN_TENANT):
+        file = node.folder / "spare.toml"
+        file.write_text(f'[tenant]\nname = "spare-{number}"\n')
+        node.run("tenant", "load", file)
+        own = next(each["id"] for each in node.ask("GET", "/v1/admin/tenants")["tenants"] if each["name"] == f"spare-{number}")
+        text += f'[[operations]]\ninclude-name = "{operation}"\nparameters = {{ "path.tenant" = "{own}", "query.confirm" = "spare-{number}" }}\n'
+    return text
+
+
 def check(given, folder):
     node = Node(given.kaiwa, folder, more="[limits]\nrate_per_principal = 1000000\nburst_per_principal = 1000000\n")
     node.environment |= {"SECRET": secrets.token_hex(32), "SCHEMATHESIS_HOOKS": "hooks", "PYTHONPATH": str(folder)}
@@ -107,17 +157,27 @@ def check(given, folder):
         tenant = node.with_the_demo(key)
         supervisor = ["--role", "supervisor", "--sub", "hana", "--kid", "check", "--secret-env", "SECRET"]
         token = node.run("token", "issue", "--tenant", tenant, *supervisor).strip()
-        (folder / "schemathesis.toml").write_text(f'[parameters]\n"path.tenant" = "{tenant}"\n')
-        selected = f"^(?=.*(?:{given.paths}))"
-        listeners = [
-            (f"http://127.0.0.1:{node.api}", f"Authorization: Bearer {token}", ["--include-path-regex", f"{selected}/v1/(?!admin)"]),
-            (node.admin, f"X-Api-Key: {node.key}", ["--include-path-regex", f"{selected}/v1/admin", "--exclude-path-regex", NOT_ASKED]),
+        (folder / "schemathesis.toml").write_text(configuration(node, tenant))
+        api, session = f"http://127.0.0.1:{node.api}", sign_in_owner(node, tenant)
+        # Workspace administration has the same handlers on both ports, so only the admin port is checked.
+        runs = [
+            (api, [f"Authorization: Bearer {token}"], f"(?!{WITH_SESSION}|{LOGOUT})/v1/(?!admin)"),
+            (api, session, WITH_SESSION),
+            (api, session, LOGOUT),
+            (node.admin, [f"X-Api-Key: {node.key}"], f"(?!{NOT_ASKED})/v1/admin"),
         ]
         codes = []
-        for url, header, which in listeners:
+        for url, headers, paths in runs:
+            selected = f"^(?=.*(?:{given.paths})){paths}"
+            if not any(re.search(selected, path) for path in json.loads(wait_for(f"{url}/openapi.json"))["paths"]):
+                continue
             asked = ["--phases", "coverage,fuzzing", "--checks", "all", "--exclude-checks", "ignored_auth"]
             asked += ["-n", str(given.cases), "--seed", str(given.seed), "--continue-on-failure", "--warnings", "off"]
-            command = ["schemathesis", "run", f"{url}/openapi.json", "-u", url, "-H", header, *which, *asked]
+            asked += [f"--header={header}" for header in headers]
+            if headers is session:
+                # A generated `Authorization` header would take precedence over the cookie.
+                asked += ["--generation-with-security-parameters", "false"]
+            command = ["schemathesis", "run", f"{url}/openapi.json", "-u", url, "--include-path-regex", selected, *asked]
             codes.append(subprocess.run(command, env=node.environment, cwd=folder).returncode)
         return max(codes)
 

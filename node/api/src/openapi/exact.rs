@@ -9,13 +9,15 @@ use policy::schema_reader::{complete, tag_of};
 use serde_json::{Map, Value, json};
 
 /// The path parameters that are IDs, each with the name of its schema.
-const ID_PARAMETERS: [(&str, &str); 6] = [
+const ID_PARAMETERS: [(&str, &str); 8] = [
     ("tenant", "TenantId"),
     ("conversation", "ConversationId"),
     ("agent", "AgentId"),
     ("queue", "QueueId"),
     ("calendar", "CalendarId"),
     ("file", "FileId"),
+    ("api_key", "ApiKeyId"),
+    ("session", "SessionId"),
 ];
 
 pub(super) fn reference(name: &str) -> Value {
@@ -60,7 +62,9 @@ fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
         let mut named = Vec::new();
         collect_references(&body["content"]["application/json"]["schema"], &mut named);
         let schema = named.first().and_then(|name| schemas.get(name));
-        if schema.is_some_and(|schema| schema["properties"].is_object() && schema.get("required").is_none()) {
+        // The schema of a struct without fields has no `properties`.
+        let is_struct = |schema: &Value| schema["properties"].is_object() || schema["additionalProperties"] == false;
+        if schema.is_some_and(|schema| is_struct(schema) && schema.get("required").is_none()) {
             body["required"] = json!(false);
         }
     }

@@ -41,6 +41,10 @@ pub(super) fn refine(mut document: Value) -> Value {
             schema["additionalProperties"] = json!(false);
         }
     }
+    // `#[schema]` cannot constrain the items of a list.
+    if let Some(login) = schemas.get_mut("Login") {
+        login["properties"]["agents"]["items"] = json!({"type": "string", "minLength": 1, "maxLength": 2048});
+    }
     mark_optional_bodies(&mut document, &schemas);
     document["components"]["schemas"] = schemas.into();
     document

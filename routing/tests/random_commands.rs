@@ -545,5 +545,5 @@ fn random_commands_cover_successes_and_rejections() {
         applied += world.applied.get("applied").copied().unwrap_or(0);
         missing.retain(|code| !world.applied.contains_key(code));
     }
-    assert!(applied > steps / 12, "only {applied} of {steps} steps were applied");
+    assert!(applied > 1_000, "only {applied} of {steps} steps were applied");
 }

@@ -131,6 +131,11 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
     }
 }
 
+/// Returns whether the resource is a custom role or a team, and therefore affects permissions.
+pub fn defines_access(id: &ResourceId) -> bool {
+    id.kind == CustomRole::KIND || id.kind == Team::KIND
+}
+
 /// A type-erased description of a [`Resource`] type, for code that handles all resource kinds.
 #[derive(Clone, Copy)]
 pub struct Kind {

@@ -98,11 +98,6 @@ impl AccessVersions {
     }
 }
 
-/// Returns whether the resource is a custom role or a team.
-pub(crate) fn defines_access(id: &ResourceId) -> bool {
-    id.kind == CustomRole::KIND || id.kind == Team::KIND
-}
-
 /// Returns a number that changes when the custom role or one of the teams in `settings` changes. It is 0 for a built-in
 /// role without teams. `version_of` returns a resource's current version.
 pub fn access_fingerprint(settings: &AgentSettings, version_of: impl Fn(&ResourceId) -> Option<u64>) -> u64 {

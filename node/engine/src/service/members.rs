@@ -191,7 +191,7 @@ pub async fn check_resource_changes(
 ) -> Result<(), Problem> {
     let changes: Vec<_> = changes
         .iter()
-        .filter(|change| query::defines_access(&change.resource))
+        .filter(|change| policy::resources::defines_access(&change.resource))
         .collect();
     if changes.is_empty() || is_operator(by) {
         return Ok(());

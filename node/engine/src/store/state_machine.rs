@@ -78,7 +78,7 @@ impl StateMachine for ShardStateMachine {
                 Command::PutAgent { .. } | Command::RemoveAgent { .. } => true,
                 Command::ChangeResources { changes, .. } => changes
                     .iter()
-                    .any(|change| crate::query::defines_access(&change.resource)),
+                    .any(|change| policy::resources::defines_access(&change.resource)),
                 _ => false,
             };
             if matches!(envelope.command, Command::Checkpoint { .. }) {

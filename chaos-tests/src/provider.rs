@@ -388,7 +388,13 @@ impl Api {
         let said = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
         for url in self.urls.iter().cycle().skip(number % self.urls.len()) {
             let hook = format!("{url}/v1/channels/{TENANT}/{account}");
-            let told = self.http.post(hook).header("x-key", "the-gateway-secret").json(&said).send().await;
+            let told = self
+                .http
+                .post(hook)
+                .header("x-key", "the-gateway-secret")
+                .json(&said)
+                .send()
+                .await;
             if told.is_ok_and(|answer| answer.status().is_success()) {
                 return;
             }
@@ -462,7 +468,7 @@ impl CustomerSession {
     }
 
     async fn conversation(&self) -> String {
-        let path = format!("/v1/conversations?customer=pigeon:P{}", self.customer);
+        let path = format!("/v1/conversations?customer=channel:pigeon:P{}", self.customer);
         loop {
             let found = self.ask(Method::GET, &path, None).await;
             if let Some(id) = found["conversations"][0]["conversation"].as_str() {

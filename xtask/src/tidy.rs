@@ -27,19 +27,23 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("client", "protocol routing"),
     ("replay", "policy routing"),
     ("runtime", "cluster policy protocol routing"),
-    ("engine", "cluster policy protocol routing runtime"),
+    ("archive", "routing runtime"),
+    ("search", "routing runtime"),
+    ("engine", "archive cluster policy protocol routing runtime search"),
     ("api", "engine replay"),
     ("gateway", "engine"),
     ("webhooks", "engine"),
     ("files", "engine"),
     ("identity", "engine"),
+    ("streams", "engine webhooks"),
+    ("analytics", "engine"),
     ("automation", "engine text webhooks"),
     ("voice", "engine files text"),
     ("channels", "engine files text webhooks"),
     ("engagement", "channels engine files text webhooks"),
     (
         "server",
-        "api automation channels engagement engine files gateway identity voice web webhooks",
+        "analytics api automation channels engagement engine files gateway identity streams voice web webhooks",
     ),
     ("testing", "api engine"),
     ("bridge", "protocol routing runtime"),
@@ -58,7 +62,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
 
 /// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
 /// depend on them.
-const FEATURES: &str = "automation channels engagement files identity voice webhooks";
+const FEATURES: &str = "analytics automation channels engagement files identity streams voice webhooks";
 
 /// The crates that any crate's tests may depend on.
 const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";

@@ -1,0 +1,1 @@
+//! Export of facts as Parquet files.

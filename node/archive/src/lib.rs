@@ -1,0 +1,1 @@
+//! The segment format and the object stores of the archive.

@@ -1,0 +1,1 @@
+//! The search index, with tantivy and OpenSearch engines.

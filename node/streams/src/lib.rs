@@ -1,0 +1,1 @@
+//! Event sinks for NATS JetStream and Kafka.

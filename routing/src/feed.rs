@@ -72,6 +72,17 @@ pub enum FeedItem {
 }
 
 impl FeedItem {
+    /// Returns the conversation that the item reports a change of, if any.
+    pub fn conversation(&self) -> Option<ConversationId> {
+        match self {
+            Self::Started { conversation, .. }
+            | Self::Entry { conversation, .. }
+            | Self::Erased { conversation }
+            | Self::Redacted { conversation, .. } => Some(*conversation),
+            Self::Presence { .. } | Self::Resource { .. } | Self::Policy { .. } | Self::Customer { .. } => None,
+        }
+    }
+
     /// Returns the feed item for an event, or `None` if the event does not appear in the feed.
     pub fn of(event: &Event) -> Option<Self> {
         Some(match event {

@@ -72,6 +72,22 @@ pub trait Service: Send + Sync + 'static {
     /// Handles a one-way message from node `from`. This method must not block, because the messages of a connection are
     /// delivered one at a time, in order.
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes);
+    /// Returns the hook that reports what local replicas still have to fetch outside Raft. By default there is none.
+    fn catch_up(&self) -> Option<&dyn CatchUp> {
+        None
+    }
+}
+
+/// Reports the data that a replica needs besides its log, snapshot and rows, such as archive objects. The application
+/// provides it through [`Service::catch_up`], and fetches that data on its own.
+#[async_trait]
+pub trait CatchUp: Send + Sync {
+    /// Returns how many bytes the local replica of `shard` still has to fetch, according to its currently applied state.
+    ///
+    /// A learner is promoted to voter only when this is zero, so return a positive number while the answer is unknown.
+    /// A decreasing number counts as progress. The method is called several times per second while a learner waits for
+    /// its promotion, and should return within a second.
+    async fn missing_bytes(&self, shard: ShardId) -> u64;
 }
 
 /// A handle to all Raft shards of one node, used to propose commands, read and manage the cluster. It is cheap to clone.

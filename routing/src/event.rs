@@ -662,6 +662,15 @@ pub enum Phase {
     Scheduled,
 }
 
+/// A closed conversation as it is stored outside the replicated state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedConversation {
+    /// The conversation's status, for readers.
+    pub view: ConversationView,
+    /// The encoded internal row, from which the state can restore the conversation.
+    pub record: Blob,
+}
+
 /// A snapshot of a conversation's status and routing data, without its transcript.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConversationView {

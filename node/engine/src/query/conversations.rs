@@ -1,7 +1,7 @@
 //! Queries for conversations and their transcripts.
 
 use protocol::limits::PAGE_MAX;
-use routing::event::{ConversationView, Entry, Phase};
+use routing::event::{ClosedConversation, ConversationView, Entry, Phase};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, Seq};
 use routing::keys::{KeyPath, Seed};
 use runtime::error::EngineError;
@@ -101,8 +101,9 @@ impl ClosedConversations {
                 views.extend(
                     replica
                         .decryptor
-                        .decrypt_for::<ConversationView>(id, row)
-                        .map_err(internal)?,
+                        .decrypt_for::<ClosedConversation>(id, row)
+                        .map_err(internal)?
+                        .map(|closed| closed.view),
                 );
             }
             match found.last().filter(|_| found.len() == limit && views.len() < limit) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
-use routing::event::{ConversationView, Entry};
+use routing::event::{ClosedConversation, ConversationView, Entry};
 use routing::ids::{ConversationId, Seq, TenantId};
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -94,8 +94,17 @@ impl<'a> Replica<'a> {
     pub(crate) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
         match self.with_tenant(|tenant| tenant.conversation(id))? {
             Some(view) => Ok(Some(view)),
-            None => self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id)),
+            None => Ok(self.closed(id)?.map(|closed| closed.view)),
         }
+    }
+
+    /// Returns the stored form of a closed conversation, or `None` if it has never closed or is erased. It is outdated
+    /// if the conversation is in memory, so read the state first.
+    ///
+    /// # Errors
+    /// Returns an error if the storage cannot be read.
+    pub fn closed(&self, id: ConversationId) -> Result<Option<ClosedConversation>, EngineError> {
+        self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id))
     }
 
     /// Returns one transcript entry, or `None` if it does not exist or is erased.

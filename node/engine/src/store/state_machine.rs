@@ -15,7 +15,8 @@ use protocol::access::RightsVersion;
 use routing::command::Command;
 use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::{
-    AgentItem, AgentItemKind, ConversationView, Entry, EntryKind, Event, Phase, Receipt, TenantEvent,
+    AgentItem, AgentItemKind, ClosedConversation, ConversationView, Entry, EntryKind, Event, Phase, Receipt,
+    TenantEvent,
 };
 use routing::feed::FeedItem;
 use routing::files::{StoredFile, parts};
@@ -275,14 +276,16 @@ impl RowWriter<'_> {
 
     fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
         let place = KeyPath::conversation(view.conversation);
-        let mut sealed = self.encrypt(tenant, place, view);
+        let in_memory = self.state.tenant(tenant).and_then(|of| of.closed(view.conversation));
+        let mut closed = in_memory.unwrap_or_else(|| ClosedConversation {
+            view: view.clone(),
+            record: routing::files::Blob(Vec::new().into()),
+        });
+        let mut sealed = self.encrypt(tenant, place, &closed);
         if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
             // Drop the agent selectors, the only large field that a closed conversation no longer needs.
-            let short = ConversationView {
-                selectors: Vec::new(),
-                ..view.clone()
-            };
-            sealed = self.encrypt(tenant, place, &short);
+            closed.view.selectors.clear();
+            sealed = self.encrypt(tenant, place, &closed);
         }
         self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
     }

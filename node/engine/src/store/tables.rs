@@ -32,7 +32,8 @@ use serde::de::DeserializeOwned;
 
 /// The append-only table of transcripts. It maps `(tenant, conversation, seq)` to an entry.
 pub const ENTRIES: u8 = RUN_TABLES_FROM;
-/// The table of closed conversations. It maps `(tenant, conversation)` to the conversation's final state.
+/// The table of closed conversations. It maps `(tenant, conversation)` to a
+/// [`routing::event::ClosedConversation`].
 pub const CLOSED: u8 = 2;
 /// The table of agents' presence changes, used for replays. It maps `(tenant, time, agent, agent_seq)` to the new
 /// presence.

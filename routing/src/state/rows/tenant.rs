@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
 use super::chunked_map::ChunkedMap;
-use super::conversation::Conversation;
+use super::conversation::{Conversation, Stage};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use crate::audit::AuditChain;
 use crate::command::Principal;
-use crate::event::{AgentItem, ConversationView};
+use crate::event::{AgentItem, ClosedConversation, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::holds::{Hold, HoldTarget};
@@ -217,6 +217,12 @@ impl Tenant {
     /// Returns a conversation, or `None` if it is unknown or archived.
     pub fn conversation(&self, id: ConversationId) -> Option<ConversationView> {
         self.stored.conversations.get(&id).map(|row| row.view())
+    }
+
+    /// Returns the stored form of a conversation, or `None` unless it is closed and in memory.
+    pub fn closed(&self, id: ConversationId) -> Option<ClosedConversation> {
+        let row = self.stored.conversations.get(&id)?;
+        matches!(row.stage, Stage::Closed { .. }).then(|| row.to_closed())
     }
 
     /// Returns the sequence number of a conversation's last transcript entry, or `None` if the conversation is unknown

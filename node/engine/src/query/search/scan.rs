@@ -167,9 +167,9 @@ impl Search<'_> {
                 let id = id_of(key);
                 let view = self
                     .decryptor
-                    .decrypt_for::<ConversationView>(id, row)
+                    .decrypt_for::<routing::event::ClosedConversation>(id, row)
                     .map_err(internal)?;
-                views.extend(view.map(|view| (id, view)));
+                views.extend(view.map(|closed| (id, closed.view)));
             }
             // The state takes precedence over stored rows.
             let state = self.state.read();

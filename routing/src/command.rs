@@ -812,6 +812,15 @@ pub enum Command {
         by: Principal,
     },
 
+    // ---- archive
+    /// Changes the catalog of the archive atomically. A repeated command that adds objects succeeds without effect.
+    UpdateArchive {
+        /// The new objects, which must be durable, and no older than [`crate::archive::ADD_WITHIN_MS`].
+        add: Vec<crate::archive::ArchiveObject>,
+        /// The objects to remove. All must be in the catalog, so that two leaders cannot both rewrite one.
+        remove: Vec<crate::archive::ObjectId>,
+    },
+
     // ---- tenant lifecycle
     /// Replaces the tenant's quotas, which are a copy of those in the cluster metadata.
     SetQuotas {

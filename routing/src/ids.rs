@@ -159,6 +159,10 @@ id!(
     FileId, "file", "file"
 );
 id!(
+    /// The ID of an object in the archive. Its text form starts with `obj_`.
+    ObjectId, "obj", "archive object"
+);
+id!(
     /// The ID of an API key. Its text form starts with `key_`.
     ApiKeyId, "key", "API key"
 );

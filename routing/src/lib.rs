@@ -59,6 +59,7 @@
 //! order, so equal logs produce byte-identical states. Replication, storage and the evaluation of routing rules belong
 //! to other crates.
 
+pub mod archive;
 pub mod audit;
 pub mod channels;
 pub mod command;

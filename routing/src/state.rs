@@ -46,7 +46,9 @@ pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
 use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
-use self::platform::{bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources};
+use self::platform::{
+    bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources,
+};
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
 use crate::audit;
@@ -643,6 +645,7 @@ fn decide(
             by,
         } => holds::place(d, target, reason, (customers, conversations), by),
         Command::ReleaseHold { target, by } => holds::release(d, target, by),
+        Command::UpdateArchive { add, remove } => platform::archive::update(d, add, remove),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
             conversations,

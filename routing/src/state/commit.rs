@@ -118,6 +118,9 @@ impl Tenant {
             self.stored.visitor_files_bytes = bytes;
         }
         self.update_holds(changes.hold, &events);
+        if let Some((add, remove)) = changes.archive {
+            self.update_archive(add, &remove);
+        }
         for change in changes.keys {
             self.stored.change_keys(change);
         }

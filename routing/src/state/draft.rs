@@ -12,6 +12,7 @@ use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::queue::Queue;
 use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
+use crate::archive::{ArchiveObject, ObjectId};
 use crate::command::Principal;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
@@ -72,6 +73,8 @@ pub(crate) struct Changes {
     /// The finished files whose quota was released.
     pub(super) deleted_files: Vec<FileId>,
     pub(super) quotas: Option<crate::quotas::StateQuotas>,
+    /// The objects that enter and leave the catalog of the archive.
+    pub(super) archive: Option<(Vec<ArchiveObject>, Vec<ObjectId>)>,
     pub(super) keys: Vec<KeyChange>,
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,

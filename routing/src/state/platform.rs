@@ -2,6 +2,7 @@
 //!
 //! They are part of this state machine because they must be applied atomically with changes to conversations.
 
+pub(super) mod archive;
 pub(super) mod bot_turn;
 pub(super) mod contacts;
 pub(super) mod erasure;

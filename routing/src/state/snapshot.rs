@@ -21,6 +21,7 @@ use super::rows::agent::Agent;
 use super::rows::chunked_map::ChunkedMap;
 use super::rows::queue::Queue;
 use super::rows::tenant::TenantRows;
+use crate::archive::{ArchiveObject, Catalog};
 use crate::audit::AuditChain;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
@@ -75,6 +76,7 @@ struct TenantHeader {
     seeds: u64,
     redacted: u64,
     holds: u64,
+    archive: u64,
     conversations: u64,
     agents: u64,
     streams: u64,
@@ -133,6 +135,7 @@ impl CapturedState {
                 seeds: stored.keys.seeds.len() as u64,
                 redacted: stored.keys.redacted.len() as u64,
                 holds: stored.holds.len() as u64,
+                archive: stored.archive.len() as u64,
                 conversations: stored.conversations.len() as u64,
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
@@ -153,6 +156,7 @@ impl CapturedState {
             // A tenant can grow these beyond the limit of one frame, which would stop the whole shard's snapshots.
             stored.keys.redacted.iter().try_for_each(|entry| out.frame(&entry))?;
             stored.holds.iter().try_for_each(|hold| out.frame(&hold))?;
+            stored.archive.iter().try_for_each(|object| out.frame(object))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
             out.settings(&stored.routing)?;
@@ -451,6 +455,8 @@ impl FrameReader<'_> {
         let resources = self.rows(header.resources)?;
         let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
         let holds = Arc::new(self.frame_map(header.holds)?);
+        let objects = (0..header.archive).map(|_| self.frame::<ArchiveObject>());
+        let archive = Arc::new(objects.collect::<io::Result<Catalog>>()?);
         let (skills, rules) = (self.settings()?, self.settings()?);
         let (routing, calendars, policies) = (self.settings()?, self.settings()?, self.policies()?);
         let mut queues = BTreeMap::new();
@@ -467,6 +473,7 @@ impl FrameReader<'_> {
             feed: header.feed,
             audit: header.audit,
             holds,
+            archive,
             uploads: header.uploads,
             files_bytes: header.files_bytes,
             visitor_files_bytes: header.visitor_files_bytes,

@@ -239,6 +239,25 @@ fn platform() -> impl Strategy<Value = Command> {
                 by: by(),
             }))
         }),
+        (0u128..4, proptest::option::of(0u128..4)).prop_map(|(id, removed)| {
+            use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
+            let object = ArchiveObject {
+                id: ObjectId(id),
+                kind: ObjectKind::Reports {
+                    from_ms: 0,
+                    until_ms: 1,
+                },
+                bytes: 1,
+                sha256: [0; 32],
+                index: 0,
+                items: 1,
+                sealed_at_ms: u64::MAX,
+            };
+            Command::UpdateArchive {
+                add: vec![object],
+                remove: removed.map(ObjectId).into_iter().collect(),
+            }
+        }),
         any::<[u8; 16]>().prop_map(|seed| Command::InitializeKeys { seed }),
         (conversation(), customer()).prop_map(move |(conversation, customer)| Command::Erase {
             conversations: vec![conversation],

@@ -167,6 +167,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. }
         | Command::InitializeKeys { .. }
+        | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }
         | Command::DeleteTenant
         | Command::Erase { .. }

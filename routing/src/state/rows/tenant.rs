@@ -8,6 +8,7 @@ use super::chunked_map::ChunkedMap;
 use super::conversation::{Conversation, Stage};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
+use crate::archive::Catalog;
 use crate::audit::AuditChain;
 use crate::command::Principal;
 use crate::event::{AgentItem, ClosedConversation, ConversationView};
@@ -64,6 +65,7 @@ pub(crate) struct TenantRows {
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
+    pub archive: Arc<Catalog>,
     pub keys: Arc<Keys>,
     pub holds: Arc<BTreeMap<HoldTarget, Hold>>,
     /// The state that determines whose turn is next in round-robin assignment and weighted queue selection. It is

@@ -1,0 +1,10 @@
+//! Tokenization, query parsing and highlighting. Both engines use this code, so they agree on what matches.
+
+mod excerpt;
+mod inflection;
+mod parser;
+mod tokenizer;
+
+pub use self::excerpt::{Excerpt, excerpts};
+pub use self::parser::{Clause, TextQuery};
+pub use self::tokenizer::{Token, tokenize};

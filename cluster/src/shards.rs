@@ -711,6 +711,22 @@ impl Shards {
         .boxed()
     }
 
+    /// Calls the [`Service`] of another node like [`Self::call`], but over the connection for bulk transfers, so that a
+    /// large request or response delays no command.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::call`].
+    pub fn call_bulk(
+        &self,
+        to: NodeId,
+        kind: u16,
+        body: Bytes,
+        deadline: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        self.inner.transport.call(to, Purpose::Snapshots, kind, body, deadline)
+    }
+
     /// Queues a one-way message for the [`Service`] of node `to`. Delivery is not guaranteed. The message does not
     /// share a connection with Raft traffic.
     ///

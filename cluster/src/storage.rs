@@ -213,6 +213,28 @@ pub trait LogEngine: Send + Sync + 'static {
     fn bytes(&self) -> u64;
 }
 
+/// The key of a row and the log index that wrote it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowVersion {
+    /// The row's key.
+    pub key: Vec<u8>,
+    /// The index of the log entry that last wrote or deleted the row.
+    pub index: u64,
+    /// Whether the row is a tombstone.
+    pub is_deleted: bool,
+}
+
+/// A set of rows for [`RowStore::evict_all`] to remove.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Eviction {
+    /// The table of the rows.
+    pub table: u8,
+    /// The prefix of their keys. No run may contain keys both with and without it.
+    pub prefix: Vec<u8>,
+    /// Rows that were written after this log index remain.
+    pub up_to_index: u64,
+}
+
 /// A key-value store that all shards of a node share.
 ///
 /// Reads see every written row, even before it is durable. After a storage failure, the store is stopped and returns
@@ -336,6 +358,45 @@ pub trait RowStore: Send + Sync + 'static {
     fn remove_prefix(&self, _shard: ShardId, _table: u8, _prefix: &[u8]) -> io::Result<usize> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Returns the versions of up to `limit` rows with keys in `from..until`, in key order. Includes tombstones.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::scan`].
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>>;
+    /// Removes the rows and tombstones under `prefix` that were written at or before `up_to_index`, and returns the
+    /// number of rows and runs that it removed. A run remains whole if it has a newer row.
+    ///
+    /// The removal is not replicated and leaves no tombstones. An import or a replay of the log can bring the rows back,
+    /// and a replica that catches up from this one may keep an older version of them.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a read or write fails, or if the store has stopped.
+    fn evict(&self, shard: ShardId, table: u8, prefix: &[u8], up_to_index: u64) -> io::Result<usize> {
+        let prefix = prefix.to_vec();
+        self.evict_all(
+            shard,
+            &[Eviction {
+                table,
+                prefix,
+                up_to_index,
+            }],
+        )
+    }
+    /// Performs several evictions in order. This is much faster than calling [`Self::evict`] for each.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a read or write fails, or if the store has stopped.
+    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize>;
     /// Returns the store's size on disk, in bytes.
     fn bytes(&self) -> u64;
     /// Checks that the store has not stopped after a failure.

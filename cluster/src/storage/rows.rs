@@ -13,6 +13,7 @@
 //! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
 //! kept small and segments large, because sled's blob files are never synced.
 
+mod evict;
 mod opening;
 mod reopen;
 mod write_batch;
@@ -35,7 +36,7 @@ pub(crate) use self::reopen::ReopenedRows;
 use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
 use super::rows_codec::{self, ExportPage};
-use super::{RowStore, instruments};
+use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
@@ -72,6 +73,8 @@ struct Shared {
     /// A second descriptor for sled's data file, used for fdatasync.
     file: File,
     queue: Mutex<Queue>,
+    /// Held while a batch is applied to sled, so that an eviction sees no row change under it.
+    writing: Mutex<()>,
     /// Signals that the writer has work or should stop.
     work: Condvar,
     /// Tells the writer thread to write the current batch now instead of waiting for more rows.
@@ -557,6 +560,32 @@ impl RowStore for SledRows {
             }
             total += removed;
         }
+    }
+
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>> {
+        if from >= until || limit == 0 {
+            return Ok(Vec::new());
+        }
+        let (from, until) = (
+            rows_codec::row_key(shard, table, from),
+            rows_codec::row_key(shard, table, until),
+        );
+        let mut found = self.shared.scan_pending(&from, &until, limit)?;
+        self.shared.add_written("kv_scan", &mut found)?;
+        let rows = found.rows.iter().take(limit);
+        let versions: io::Result<_> = rows.map(|(key, stored)| rows_codec::version(key, stored)).collect();
+        versions.map_err(|error| self.shared.damaged(error))
+    }
+
+    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
+        evict::evict(&self.shared, shard, evictions)
     }
 
     fn bytes(&self) -> u64 {

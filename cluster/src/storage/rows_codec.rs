@@ -16,6 +16,7 @@ use std::io;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::RowVersion;
 use crate::limits;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 
@@ -168,6 +169,16 @@ pub(super) fn read_row(stored: &[u8]) -> io::Result<(u64, Option<&[u8]>)> {
     } else {
         Ok((index & !REMOVED, None))
     }
+}
+
+/// Returns the version of a stored row. `key` includes the shard and table.
+pub(super) fn version(key: &[u8], stored: &[u8]) -> io::Result<RowVersion> {
+    let (index, value) = read_row(stored)?;
+    Ok(RowVersion {
+        key: key[5..].to_vec(),
+        index,
+        is_deleted: value.is_none(),
+    })
 }
 
 pub(super) fn read_number(stored: &[u8]) -> io::Result<u64> {

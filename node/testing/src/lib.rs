@@ -41,7 +41,7 @@ use cluster::backup::BackupError;
 use cluster::error::{InitError, MembershipError};
 use cluster::state_machine::{Row, ShardId};
 use cluster::status::{ClusterId, ClusterStatus};
-use cluster::storage::RowStore;
+use cluster::storage::{Eviction, RowStore, RowVersion};
 use cluster::transport::{NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::AppState;
@@ -190,8 +190,10 @@ impl InMemoryBackend {
             &envelope,
             &mut events,
         );
-        self.rows
-            .take(state_machine::rows(&events, index, &state, &mut Encryptor::default()));
+        self.rows.take(
+            index,
+            state_machine::rows(&events, index, &state, &mut Encryptor::default()),
+        );
         result.map_err(EngineError::Rejected)
     }
 
@@ -231,13 +233,17 @@ impl InMemoryBackend {
     }
 }
 
+/// The log index that wrote each row.
+type RowIndexes = BTreeMap<(u8, Vec<u8>), u64>;
+
 #[derive(Clone, Default)]
-struct InMemoryRowStore(Arc<Mutex<Rows>>);
+struct InMemoryRowStore(Arc<Mutex<Rows>>, Arc<Mutex<RowIndexes>>);
 
 impl InMemoryRowStore {
-    fn take(&self, rows: Vec<Row>) {
+    fn take(&self, index: u64, rows: Vec<Row>) {
         let mut kept = self.0.lock();
         for Row { table, key, value } in rows {
+            self.1.lock().insert((table, key.clone()), index);
             match value {
                 Some(value) => _ = kept.insert((table, key), value),
                 None => _ = kept.remove(&(table, key)),
@@ -268,8 +274,8 @@ impl RowStore for InMemoryRowStore {
             .collect())
     }
 
-    fn write(&self, _: ShardId, _: u64, rows: Vec<Row>) -> io::Result<()> {
-        self.take(rows);
+    fn write(&self, _: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
+        self.take(index, rows);
         Ok(())
     }
 
@@ -302,6 +308,36 @@ impl RowStore for InMemoryRowStore {
 
     fn forget_runs(&self, _: ShardId, _: u8, _: &[u8], _: &[u8]) -> io::Result<()> {
         Ok(())
+    }
+
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>> {
+        let rows = self.scan(shard, table, from, until, limit)?;
+        let indexes = self.1.lock();
+        let versions = rows.into_iter().map(|(key, _)| RowVersion {
+            index: indexes.get(&(table, key.clone())).copied().unwrap_or(u64::MAX),
+            key,
+            is_deleted: false,
+        });
+        Ok(versions.collect())
+    }
+
+    fn evict_all(&self, _: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
+        let (mut rows, indexes) = (self.0.lock(), self.1.lock());
+        let before = rows.len();
+        for eviction in evictions {
+            rows.retain(|row, _| {
+                let is_old = indexes.get(row).is_some_and(|index| *index <= eviction.up_to_index);
+                !(is_old && row.0 == eviction.table && row.1.starts_with(&eviction.prefix))
+            });
+        }
+        Ok(before - rows.len())
     }
 
     fn bytes(&self) -> u64 {

@@ -93,6 +93,7 @@ impl SledRows {
             db,
             file,
             queue: Mutex::new(queue),
+            writing: Mutex::new(()),
             work: Condvar::new(),
             hurry: Condvar::new(),
             written: Condvar::new(),

@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use super::super::RowStore;
 use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
+use crate::storage::{Eviction, RowVersion};
 
 /// How long to wait for calls in progress to release a failed store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -129,6 +130,21 @@ impl RowStore for ReopenedRows {
 
     fn remove_prefix(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<usize> {
         self.rows()?.remove_prefix(shard, table, prefix)
+    }
+
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>> {
+        self.rows()?.versions(shard, table, from, until, limit)
+    }
+
+    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
+        self.rows()?.evict_all(shard, evictions)
     }
 
     fn bytes(&self) -> u64 {

@@ -22,9 +22,11 @@ pub(super) fn run(shared: &Arc<Shared>) {
         for (shard, index) in &write_batch.applied {
             batch.insert(&rows_codec::applied_key(*shard), &index.to_be_bytes());
         }
+        let writing = shared.writing.lock();
         if shared.with_sled("kv_write", |db| apply(db, batch, rows)).is_err() {
             return;
         }
+        drop(writing);
         finish(shared, &write_batch);
     }
 }

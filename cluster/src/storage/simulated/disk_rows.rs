@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::super::RowStore;
 use super::super::rows_codec::{self, ExportPage};
+use super::super::{Eviction, RowStore, RowVersion};
 use super::Disk;
 use crate::state_machine::{Row, ShardId};
 
@@ -257,6 +257,40 @@ impl RowStore for SimulatedRows {
                 content.rows.retain(|key, _| !(&from..&until).contains(&key));
             }
             Ok(())
+        })
+    }
+
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>> {
+        let range = rows_codec::row_key(shard, table, from)..rows_codec::row_key(shard, table, until.max(from));
+        self.with_file(|file| {
+            let rows = file.current.rows.range(range).take(limit);
+            rows.map(|(key, stored)| rows_codec::version(key, stored)).collect()
+        })
+    }
+
+    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
+        self.with_file(|file| {
+            // A removal never reaches the disk before an earlier write.
+            file.make_durable(file.waiting.len());
+            let before = file.current.rows.len();
+            for eviction in evictions {
+                let prefix = rows_codec::row_key(shard, eviction.table, &eviction.prefix);
+                let is_old =
+                    |row: &[u8]| rows_codec::read_row(row).is_ok_and(|(index, _)| index <= eviction.up_to_index);
+                for content in [&mut file.current, &mut file.durable] {
+                    content
+                        .rows
+                        .retain(|key, row| !(key.starts_with(&prefix) && is_old(row)));
+                }
+            }
+            Ok(before - file.current.rows.len())
         })
     }
 

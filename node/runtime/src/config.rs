@@ -4,6 +4,7 @@
 //! the output of `kaiwa config default` and `docs/reference/configuration.md`. Validation reports all errors at once,
 //! each with its location and a suggested fix.
 
+mod archive;
 pub mod kinds;
 pub mod reference;
 pub mod settings;
@@ -23,6 +24,7 @@ use ipnet::IpNet;
 use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};
 use tracing_subscriber::EnvFilter;
 
+pub use self::archive::{ArchiveSettings, S3_SCHEME, S3Options};
 use self::settings::{SECTIONS, SETTINGS, Setting};
 use crate::egress::Allowlist;
 
@@ -304,6 +306,8 @@ pub struct NodeConfig {
     pub quotas: crate::quotas::Quotas,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
+    /// The settings for archiving closed conversations.
+    pub archive: ArchiveSettings,
     /// The private destinations that tenants may configure (`egress.allow`).
     pub egress: Allowlist,
     /// The mail server for invitations and password resets.
@@ -556,6 +560,7 @@ impl<'a> Draft<'a> {
         self.finish_times(errors);
         self.finish_origins(errors);
         self.finish_files(errors);
+        self.finish_archive(errors);
         self.finish_mail(errors);
         self.finish_tls(errors);
         errors.is_empty().then_some(self.config)
@@ -682,6 +687,23 @@ impl<'a> Draft<'a> {
                 format!("`{clamd}` is not a valid clamd address"),
                 right,
             );
+        }
+    }
+
+    fn finish_archive(&self, errors: &mut InputErrors) {
+        let archive = &self.config.archive;
+        let keys = [
+            ("archive.access_key", archive.s3.access_key.is_some()),
+            ("archive.secret_key", archive.s3.secret_key.is_some()),
+        ];
+        for (path, _) in keys.iter().filter(|(_, given)| archive.is_bucket() && !given) {
+            let hint = "this setting is required when `archive.url` names a bucket";
+            errors.add(InputLocation::File, path, "missing", hint);
+        }
+        if !archive.is_bucket() && archive.url.as_ref().is_some_and(|url| !url.starts_with('/')) {
+            let path = "archive.url";
+            let hint = "use `s3://bucket/prefix` or the absolute path of a directory";
+            errors.add(self.place_of(path), path, "not a bucket or a directory", hint);
         }
     }
 

@@ -34,6 +34,7 @@ pub mod limits;
 pub mod logging;
 pub mod metrics;
 pub mod next_format;
+pub mod object_store;
 pub mod problem;
 pub mod quotas;
 pub mod rate_limit;

@@ -314,6 +314,11 @@ pub fn file_store_call(op: &'static str, went_well: bool) {
     counter!("kaiwa_file_store_requests_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
+/// Counts an operation on the archive's directory or bucket.
+pub fn archive_store_request(op: &'static str, outcome: &'static str) {
+    counter!("kaiwa_archive_store_requests_total", "op" => op, "outcome" => outcome).increment(1);
+}
+
 /// Counts a conversation that entered a queue.
 pub fn conversation_offered(tenant: &str, queue: &str) {
     counter!("kaiwa_conversations_offered_total", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())

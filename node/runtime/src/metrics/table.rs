@@ -176,6 +176,10 @@ pub const METRICS: &[Metric] = &[
         "Requests to the object store, by op (put, get, delete) and outcome: ok, failed. A file whose upload fails stays in the cluster.",
     ),
     counter(
+        "kaiwa_archive_store_requests_total",
+        "Operations on the archive's directory or bucket, by op (put, get, head, delete, list) and outcome: ok, unavailable, not_found, corrupt.",
+    ),
+    counter(
         "kaiwa_conversations_offered_total",
         "Conversations that entered the queue.",
     ),

@@ -76,6 +76,7 @@ fn report_everything() {
     webhook_lag_seconds("t", Duration::from_secs(5));
     file_scanned("clean");
     file_store_call("put", true);
+    archive_store_request("put", "ok");
     channel_received(true);
     channel_sent("accepted");
     data_keys("current", 1);

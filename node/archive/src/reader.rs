@@ -1,0 +1,114 @@
+//! Cached reads of single blocks.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use routing::archive::{ArchiveObject, ObjectId};
+use routing::ids::TenantId;
+
+use crate::cache::Cache;
+use crate::container::{ENTRY_BYTES, Footer, Trailer, verify_block};
+use crate::error::ArchiveError;
+use crate::source::Source;
+
+/// The room for metadata in the first request for a footer.
+const METADATA_GUESS_BYTES: u64 = 4 << 10;
+/// Bounds the first request for a footer, because an object's items need not be blocks.
+const FOOTER_GUESS_MAX_BYTES: u64 = 4 << 20;
+
+/// Reads footers and blocks from a [`Source`], verifies their checksums and caches them. Clones share the caches.
+///
+/// Objects are immutable, so entries never go stale. Blocks are cached as they are stored, which is encrypted, so
+/// destroying a key needs no invalidation either.
+#[derive(Clone)]
+pub struct Reader(Arc<Inner>);
+
+struct Inner {
+    source: Arc<dyn Source>,
+    footers: Cache<(TenantId, ObjectId), Arc<Footer>>,
+    blocks: Cache<(TenantId, ObjectId, u128), Bytes>,
+}
+
+impl Reader {
+    /// Creates a reader whose caches hold up to `cache_bytes` together. Footers have their own half, so that a scan of
+    /// many blocks does not evict them.
+    pub fn new(source: Arc<dyn Source>, cache_bytes: u64) -> Self {
+        Self(Arc::new(Inner {
+            source,
+            footers: Cache::new(cache_bytes / 2, |footer: &Arc<Footer>| footer.memory_bytes()),
+            blocks: Cache::new(cache_bytes / 2, Bytes::len),
+        }))
+    }
+
+    /// Returns the footer of `object`.
+    ///
+    /// # Errors
+    /// Fails if the source fails or the footer is damaged.
+    pub async fn footer(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Arc<Footer>, ArchiveError> {
+        let load = self.load_footer(tenant, object);
+        self.0.footers.get_or_load((tenant, object.id), load).await
+    }
+
+    /// Returns the block of `object` with this key, or `None` if the object has no such block.
+    ///
+    /// # Errors
+    /// Fails if the source fails, or if the footer or the block is damaged.
+    pub async fn block(
+        &self,
+        tenant: TenantId,
+        object: &ArchiveObject,
+        key: u128,
+    ) -> Result<Option<Bytes>, ArchiveError> {
+        if let Some(block) = self.cached_block(tenant, object, key) {
+            return Ok(Some(block));
+        }
+        let Some(range) = self.footer(tenant, object).await?.range(key) else {
+            return Ok(None);
+        };
+        let load = async move {
+            let stored = self.fetch(tenant, object, range).await?;
+            // A slice could keep a much larger network buffer alive, which the cache would not account for.
+            verify_block(object.id, key, &stored).map(Bytes::copy_from_slice)
+        };
+        let block = self.0.blocks.get_or_load((tenant, object.id, key), load).await?;
+        Ok(Some(block))
+    }
+
+    /// Returns the footer of `object` if it is cached.
+    pub fn cached_footer(&self, tenant: TenantId, object: &ArchiveObject) -> Option<Arc<Footer>> {
+        self.0.footers.get(&(tenant, object.id))
+    }
+
+    /// Returns a block if it is cached. Only the footer can tell that a block does not exist.
+    pub fn cached_block(&self, tenant: TenantId, object: &ArchiveObject, key: u128) -> Option<Bytes> {
+        self.0.blocks.get(&(tenant, object.id, key))
+    }
+
+    /// Returns the memory that the caches use, in bytes.
+    pub fn cached_bytes(&self) -> u64 {
+        self.0.footers.bytes() + self.0.blocks.bytes()
+    }
+
+    async fn load_footer(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Arc<Footer>, ArchiveError> {
+        let size = object.bytes;
+        let guess = u64::from(object.items) * ENTRY_BYTES as u64 + METADATA_GUESS_BYTES;
+        let guess = guess.min(FOOTER_GUESS_MAX_BYTES).min(size);
+        let mut tail = self.fetch(tenant, object, size - guess..size).await?;
+        let needed = Trailer::parse(object.id, &tail, size)?.footer_bytes();
+        if needed > guess {
+            let head = self.fetch(tenant, object, size - needed..size - guess).await?;
+            tail = [&head[..], &tail[..]].concat().into();
+        }
+        Footer::parse(object.id, &tail, size).map(Arc::new)
+    }
+
+    async fn fetch(&self, tenant: TenantId, object: &ArchiveObject, range: Range<u64>) -> Result<Bytes, ArchiveError> {
+        let expected = range.end - range.start;
+        let bytes = self.0.source.get_range(tenant, object, range).await?;
+        if bytes.len() as u64 != expected {
+            return Err(ArchiveError::corrupt(object.id, "the object is truncated"));
+        }
+        Ok(bytes)
+    }
+}

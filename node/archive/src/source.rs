@@ -1,0 +1,25 @@
+//! The interface through which a reader fetches bytes.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use routing::archive::ArchiveObject;
+use routing::ids::TenantId;
+
+use crate::error::ArchiveError;
+
+/// A place from which parts of archive objects can be read, such as a store or other nodes.
+#[async_trait]
+pub trait Source: Send + Sync + 'static {
+    /// Returns the bytes of `object` in `range`, without verifying checksums. Implementations must time out.
+    ///
+    /// # Errors
+    /// Fails if the source is unavailable, or if the object is missing or has the wrong size.
+    async fn get_range(
+        &self,
+        tenant: TenantId,
+        object: &ArchiveObject,
+        range: Range<u64>,
+    ) -> Result<Bytes, ArchiveError>;
+}

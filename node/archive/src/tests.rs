@@ -1,0 +1,1 @@
+//! Tests of the format, the store and the reader.

@@ -1,0 +1,150 @@
+//! Opens a local directory or an S3-compatible bucket as an [`ObjectStore`].
+
+mod connector;
+
+use std::fs::{self, File};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use object_store::aws::AmazonS3Builder;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+
+use self::connector::Connector;
+pub use crate::config::{S3_SCHEME, S3Options};
+
+const DEFAULT_REGION: &str = "us-east-1";
+/// The slowest transfer that does not time out.
+const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
+
+/// The timeouts and the attempt limit for requests to a bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Timeouts {
+    /// The maximum number of attempts for a request that fails with a network error or a 5xx status.
+    pub attempts: usize,
+    /// The timeout for establishing a connection.
+    pub connect: Duration,
+    /// The timeout for each read of a response. An upload gets its [`transfer_time`] in addition.
+    pub read: Duration,
+}
+
+impl Timeouts {
+    /// Short timeouts, for requests for which a client waits.
+    pub const INTERACTIVE: Self = Self {
+        attempts: 2,
+        connect: Duration::from_secs(3),
+        read: Duration::from_secs(15),
+    };
+    /// Generous timeouts, for work that had better be slow than fail, such as a backup.
+    pub const BATCH: Self = Self {
+        attempts: 5,
+        connect: Duration::from_secs(10),
+        read: Duration::from_secs(60),
+    };
+}
+
+/// Returns the time that a timeout should allow for transferring `bytes`.
+pub fn transfer_time(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
+}
+
+/// Opens `url`, which is `s3://bucket`, `s3://bucket/prefix` or the path of a directory. It sends no request.
+///
+/// # Errors
+/// Fails if the URL or the endpoint is invalid, if a bucket has no credentials, or if the directory cannot be created.
+pub fn open(url: &str, s3: &S3Options, timeouts: Timeouts) -> Result<Arc<dyn ObjectStore>> {
+    if let Some(location) = url.strip_prefix(S3_SCHEME) {
+        return open_bucket(location, s3, timeouts).with_context(|| url.to_owned());
+    }
+    ensure!(!url.contains("://"), "{url}: expected `s3://bucket/prefix` or a path");
+    open_directory(url.as_ref())
+}
+
+/// Opens a directory, and creates it if it is missing.
+///
+/// A write returns after the file and its directory entries are synced. A deletion is not synced, so a power cut can
+/// undo it.
+///
+/// # Errors
+/// Fails if the directory cannot be created.
+pub fn open_directory(dir: &std::path::Path) -> Result<Arc<dyn ObjectStore>> {
+    let context = || dir.display().to_string();
+    create_durably(dir).with_context(context)?;
+    let store = LocalFileSystem::new_with_prefix(dir).with_context(context)?;
+    Ok(Arc::new(store.with_fsync(true)))
+}
+
+/// Creates a directory and syncs its entry. `LocalFileSystem` syncs only the directories that it creates itself.
+fn create_durably(dir: &std::path::Path) -> std::io::Result<()> {
+    let dir = std::path::absolute(dir)?;
+    let missing = dir.ancestors().take_while(|ancestor| !ancestor.exists()).count();
+    fs::create_dir_all(&dir)?;
+    let mut parents = dir.ancestors().skip(1).take(missing);
+    parents.try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
+fn open_bucket(location: &str, s3: &S3Options, timeouts: Timeouts) -> Result<Arc<dyn ObjectStore>> {
+    let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
+    // `object_store` panics if it cannot make a URI of the bucket, the region and the endpoint.
+    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    ensure!(!bucket.is_empty() && is_name(bucket), "invalid bucket name");
+    ensure!(is_name(&s3.region), "invalid region");
+    let region = if s3.region.is_empty() {
+        DEFAULT_REGION
+    } else {
+        &s3.region
+    };
+    let (access_key, secret_key) = (s3.access_key.as_ref().zip(s3.secret_key.as_ref()))
+        .context("the bucket's access key or secret key is missing")?;
+    let retry = RetryConfig {
+        backoff: BackoffConfig {
+            init_backoff: Duration::from_millis(500),
+            max_backoff: Duration::from_secs(8),
+            base: 2.0,
+        },
+        max_retries: timeouts.attempts.saturating_sub(1),
+        // A retry reuses the request's signature, which expires after 15 minutes.
+        retry_timeout: Duration::from_secs(600),
+    };
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(region)
+        .with_access_key_id(access_key)
+        .with_secret_access_key(&secret_key.0)
+        .with_retry(retry)
+        // Not every S3-compatible store implements `DeleteObjects`.
+        .with_disable_bulk_delete(true)
+        .with_http_connector(Connector::new(timeouts)?);
+    if let Some(endpoint) = &s3.endpoint_url {
+        let endpoint = reqwest::Url::parse(endpoint).with_context(|| endpoint.clone())?;
+        ensure!(
+            matches!(endpoint.scheme(), "http" | "https"),
+            "the endpoint is not an HTTP URL"
+        );
+        builder = builder.with_endpoint(endpoint.as_str()).with_allow_http(true);
+    }
+    if let Some(token) = &s3.session_token {
+        builder = builder.with_token(&token.0);
+    }
+    let prefix = Path::parse(prefix.trim_matches('/'))?;
+    Ok(Arc::new(PrefixStore::new(builder.build()?, prefix)))
+}
+
+/// Returns whether a failed read or deletion means that the object does not exist.
+///
+/// `object_store` reports every 404 as `NotFound`, including that of a missing bucket or a misconfigured proxy. Those
+/// are outages: they must not pass for a lost object or a completed deletion. This function does not apply to `head`,
+/// whose response has no error code.
+pub fn is_missing(error: &object_store::Error) -> bool {
+    let object_store::Error::NotFound { source, .. } = error else {
+        return false;
+    };
+    let message = source.to_string();
+    !message.contains("404 Not Found") || message.contains("NoSuchKey")
+}
+
+#[cfg(test)]
+mod tests;

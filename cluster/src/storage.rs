@@ -256,6 +256,15 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// Returns an error if the read fails, the row is damaged, or the store has stopped.
     fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>>;
+    /// Returns the log index that last wrote or deleted a row. Returns `None` if there is no such row, or if the store
+    /// does not record indexes.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::get`].
+    fn written_at(&self, _shard: ShardId, _table: u8, _key: &[u8]) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
     /// Returns up to `limit` key-value pairs with keys in `from..until`, in key order.
     ///
     /// # Errors

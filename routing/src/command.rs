@@ -819,6 +819,9 @@ pub enum Command {
         add: Vec<crate::archive::ArchiveObject>,
         /// The objects to remove. All must be in the catalog, so that two leaders cannot both rewrite one.
         remove: Vec<crate::archive::ObjectId>,
+        /// The redacted conversations that have a new block in `add`, each with the slot of that block's key. The keys
+        /// of their earlier blocks, which hold the redacted text, are erased.
+        rekeyed: Vec<(ConversationId, crate::keys::Slot)>,
     },
 
     // ---- tenant lifecycle

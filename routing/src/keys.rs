@@ -9,7 +9,8 @@
 //!
 //! Each conversation has a subtree of 2^15 leaves, called slots. Slot 0 encrypts everything that is erased only with
 //! the whole conversation. The rest of the lower half holds one key per message, so that a single message can be
-//! redacted. The upper half holds the keys of the entries that replace redacted ones.
+//! redacted. The third quarter holds the keys of the entries that replace redacted ones. The last quarter holds the keys
+//! of the conversation's block in the archive, which gets a new key when it is rewritten after a redaction.
 
 use std::collections::BTreeMap;
 
@@ -81,6 +82,11 @@ impl KeyPath {
         Self::slot(id, slot)
     }
 
+    /// Returns the position of the key that encrypts a conversation's block in the archive.
+    pub fn block(id: ConversationId, slot: Slot) -> Self {
+        Self::slot(id, slot % BLOCK_SLOTS.end)
+    }
+
     /// Returns the root of the conversation's subtree if this is one of its leaves, and otherwise this node itself.
     /// Keys with the same group are cheap to derive from the group's seed with [`Self::derive`].
     #[must_use]
@@ -119,7 +125,9 @@ impl KeyPath {
 pub type Slot = u16;
 
 /// The slots whose keys encrypt the replacements of redacted entries.
-const REPLACEMENT_SLOTS: std::ops::Range<Slot> = 1 << 14..1 << 15;
+const REPLACEMENT_SLOTS: std::ops::Range<Slot> = 1 << 14..BLOCK_SLOTS.start - 1;
+/// The slots whose keys encrypt a conversation's block in the archive: one for each possible number of redactions.
+pub const BLOCK_SLOTS: std::ops::Range<Slot> = 3 << 13..1 << 15;
 
 const MILLIS_BITS: u32 = 48;
 const MILLIS: Millis = (1 << MILLIS_BITS) - 1;
@@ -240,6 +248,25 @@ impl Keys {
         let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);
         let next = used.max().map_or(REPLACEMENT_SLOTS.start, |last| last + 1);
         REPLACEMENT_SLOTS.contains(&next).then_some(next)
+    }
+
+    /// Returns the slot of the key for a block that reflects all of a conversation's redactions so far.
+    pub fn block_slot(&self, id: ConversationId) -> Slot {
+        let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);
+        used.max().map_or(BLOCK_SLOTS.start, Self::block_slot_after)
+    }
+
+    /// Returns the lowest slot of a block that reflects the redaction whose replacement has the slot `replacement`.
+    pub fn block_slot_after(replacement: Slot) -> Slot {
+        BLOCK_SLOTS.start + 1 + replacement.saturating_sub(REPLACEMENT_SLOTS.start)
+    }
+
+    /// Erases the keys of a conversation's blocks that precede the one in `slot`, and so hold redacted text. The current
+    /// key is never erased.
+    pub(crate) fn erase_blocks_before(&mut self, id: ConversationId, slot: Slot) {
+        for earlier in BLOCK_SLOTS.start..slot.min(self.block_slot(id)) {
+            self.erase(KeyPath::block(id, earlier));
+        }
     }
 
     /// Erases the key of an entry's current content, and records that its replacement uses the key in `slot`.
@@ -413,6 +440,21 @@ mod tests {
         keys.purge_before(RuleNumber::default(), 3 * DAY_MS, &[]);
         assert!(keys.is_erased(chat) && keys.redacted.is_empty());
         assert_eq!(keys.key(KeyPath::message(chat, 3)), None);
+    }
+
+    #[test]
+    fn block_key_outlives_a_redaction_until_the_block_is_rewritten() {
+        let (mut keys, chat) = (Keys::of([3; 16]), id(DAY_MS, 1 << 40));
+        let has_key = |keys: &Keys, slot| keys.key(KeyPath::block(chat, slot)).is_some();
+        let first = keys.block_slot(chat);
+        keys.redact(chat, 2, keys.next_replacement(chat).unwrap());
+        let second = keys.block_slot(chat);
+        assert!(second > first && has_key(&keys, first));
+        keys.erase_blocks_before(chat, Slot::MAX);
+        assert!(!has_key(&keys, first) && has_key(&keys, second) && !keys.is_erased(chat));
+        keys.erase_conversation(chat);
+        assert!(!has_key(&keys, second));
+        assert!(BLOCK_SLOTS.contains(&Keys::block_slot_after(REPLACEMENT_SLOTS.end - 1)));
     }
 
     #[test]

@@ -645,7 +645,7 @@ fn decide(
             by,
         } => holds::place(d, target, reason, (customers, conversations), by),
         Command::ReleaseHold { target, by } => holds::release(d, target, by),
-        Command::UpdateArchive { add, remove } => platform::archive::update(d, add, remove),
+        Command::UpdateArchive { add, remove, rekeyed } => platform::archive::update(d, add, remove, rekeyed),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
             conversations,

@@ -382,6 +382,12 @@ impl RowStore for SledRows {
         Ok(value.map(|value| stored.slice_ref(value)))
     }
 
+    fn written_at(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<u64>> {
+        let stored = self.shared.stored(&rows_codec::row_key(shard, table, key))?;
+        let index = stored.map(|stored| rows_codec::read_row(&stored).map(|(index, _)| index));
+        index.transpose().map_err(|error| self.shared.damaged(error))
+    }
+
     fn scan(
         &self,
         shard: ShardId,

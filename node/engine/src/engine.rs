@@ -35,7 +35,7 @@ use runtime::error::EngineError;
 use runtime::limits::{COMMAND_DEADLINE, JSON_COMMAND_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
 use runtime::workers::Workers;
 use runtime::{metrics, traces};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use self::agent_cache::{AgentCache, Agents};
 use self::leader::Leader;
@@ -43,7 +43,7 @@ use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
-use crate::query::{self, AnyOutput, AnyQuery, Query, QueryClass, Replica, is_full};
+use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
 use crate::rpc::{
     LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
@@ -120,8 +120,6 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
-    /// Allows only one search or report to run on this node at a time.
-    searches: Semaphore,
 }
 
 /// The state that lets concurrent refreshes of the cluster metadata share one read barrier.
@@ -146,7 +144,6 @@ impl Engine {
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
-                searches: Semaphore::new(1),
             }),
         }
     }
@@ -401,11 +398,10 @@ impl Engine {
         let shard = self.shard_of(tenant).await?;
         if self.inner.shards.is_here(shard)
             && self.barrier(shard).await.is_ok()
-            && let Some(state) = self.inner.replicas.state(shard)
+            && let Some(reader) = self.local_reader(shard)
         {
-            let rows = self.inner.shards.rows();
-            let replica = Replica::new(&state, rows.as_ref(), shard, tenant)?;
-            return Ok([first.execute(&replica)?, second.execute(&replica)?]);
+            let first = reader.query_any(tenant, first).await?;
+            return Ok([first, reader.query_any(tenant, second).await?]);
         }
         let first = Box::pin(self.query_any(tenant, first)).await?;
         Ok([first, Box::pin(self.query_any(tenant, second)).await?])
@@ -437,19 +433,35 @@ impl Engine {
             };
             return Box::pin(leader.execute(query)).await;
         }
-        let rows = self.inner.shards.rows();
-        let execute = move || -> Result<AnyOutput, EngineError> {
-            let replica = Replica::new(&state, rows.as_ref(), shard, tenant)?;
-            query.execute(&replica)
-        };
-        if class == QueryClass::Scan {
-            // No conversation waits for a scan, so scans take turns on a blocking thread.
-            let _turn = self.inner.searches.acquire().await;
-            let found = tokio::task::spawn_blocking(execute).await;
-            return found.map_err(|error| EngineError::Internal(error.to_string()))?;
-        }
-        // sled reads may touch the disk, but they are short and usually cached.
-        execute()
+        let reader = self
+            .inner
+            .replicas
+            .reads()
+            .reader(state, self.inner.shards.rows(), shard);
+        reader.query_any(tenant, query).await
+    }
+
+    /// Returns a reader of the shard's replica on this node, or `None` if there is none.
+    pub fn local_reader(&self, shard: ShardId) -> Option<LocalReader> {
+        let (shards, replicas) = (&self.inner.shards, &self.inner.replicas);
+        let state = replicas.state(shard).filter(|_| shards.is_here(shard))?;
+        Some(replicas.reads().reader(state, shards.rows(), shard))
+    }
+
+    /// Calls `read` on a blocking thread with the tenant's local replica and its archive. There is no read barrier, so
+    /// the replica may be stale. Use it for background work.
+    ///
+    /// # Errors
+    /// Returns the error of `read`, [`EngineError::UnknownTenant`] if this node does not know the tenant, or
+    /// [`EngineError::NoLeader`] if it has no replica.
+    pub async fn read_local<T: Send + 'static>(
+        &self,
+        tenant: TenantId,
+        read: impl FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static,
+    ) -> Result<T, EngineError> {
+        let shard = self.metadata().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
+        let reader = self.local_reader(shard).ok_or(EngineError::NoLeader)?;
+        reader.read(tenant, read).await
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {

@@ -23,12 +23,15 @@ mod files;
 mod leader;
 mod logs;
 mod page;
+mod pool;
 mod privacy;
 mod replica;
 mod reports;
 mod resources;
 mod search;
+mod segments;
 mod settings;
+mod stored;
 mod transcript;
 
 use std::collections::BTreeMap;
@@ -56,6 +59,7 @@ pub use crate::query::files::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
 pub use crate::query::page::*;
+pub use crate::query::pool::*;
 pub use crate::query::privacy::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
@@ -106,7 +110,7 @@ pub(crate) enum QueryClass {
     /// A short read whose output contains settings. The output is sent between nodes as JSON, because settings have no
     /// binary encoding.
     Settings,
-    /// A long-running read, such as a search or report. Each node runs only one at a time, on a blocking thread.
+    /// A long-running read, such as a search or report. Each node runs a few at a time, on blocking threads.
     Scan,
     /// A read that needs the queue manager, which only the shard's leader has.
     Leader,

@@ -18,6 +18,7 @@ use crate::actors::supervisor::ShardSupervisor;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::actors::telemetry::ActorMetrics;
 use crate::metadata::{METADATA_SHARD, MetadataStateMachine, SharedMetadata};
+use crate::query::ReadPool;
 use crate::store::applied_events::EventFeed;
 use crate::store::state_machine::{ShardStateMachine, SharedState};
 use crate::subscriptions::Subscriptions;
@@ -33,6 +34,7 @@ struct Inner {
     metadata_changes: watch::Sender<()>,
     rights: RightsVersion,
     keyring: Keyring,
+    reads: ReadPool,
     workers: Workers,
     figures: ActorMetrics,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
@@ -60,6 +62,7 @@ impl Replicas {
             metadata_changes: watch::Sender::new(()),
             rights: RightsVersion::default(),
             keyring: Keyring::default(),
+            reads: ReadPool::default(),
             workers: Workers::default(),
             figures: ActorMetrics::default(),
             parts: RwLock::default(),
@@ -119,6 +122,7 @@ impl Replicas {
                 feed: replica.feed,
                 directory: self.inner.directory.clone(),
                 keyring: self.inner.keyring.clone(),
+                reads: self.inner.reads.clone(),
                 figures: self.inner.figures.clone(),
                 metadata_changes: self.metadata_changes(),
                 sinks: sinks.clone(),
@@ -164,6 +168,11 @@ impl Replicas {
     /// Returns the operator's encryption keys on this node.
     pub fn keyring(&self) -> &Keyring {
         &self.inner.keyring
+    }
+
+    /// Returns the resources that all reads on this node share.
+    pub fn reads(&self) -> &ReadPool {
+        &self.inner.reads
     }
 
     /// Returns the node's background workers.

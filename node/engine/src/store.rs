@@ -1,6 +1,7 @@
 //! The routing state as a replicated state machine: its log encoding and its tables in the key-value store.
 
 pub mod applied_events;
+pub mod block;
 pub mod log_codec;
 pub mod state_machine;
 pub mod tables;

@@ -1,6 +1,6 @@
 //! The errors of commands and queries, each with a stable code and an HTTP status for clients.
 
-use routing::ids::Millis;
+use routing::ids::{Millis, ObjectId};
 use routing::rejection::Rejection;
 
 use crate::clock::written;
@@ -58,6 +58,19 @@ pub enum EngineError {
         /// The suggested delay before retrying, in milliseconds.
         retry_after_ms: u64,
     },
+    /// The storage that holds this object of the archive does not respond. The request had no effect.
+    #[error("the archive is temporarily unavailable (object {0}); try again")]
+    ArchiveUnavailable(ObjectId),
+    /// Too many reads are waiting for the archive. The request had no effect.
+    #[error("the archive is responding too slowly; try again")]
+    ArchiveBusy,
+    /// This object is in the catalog of the archive, but no intact copy was found.
+    #[error("archive object {0} is missing or corrupt; the operator must restore it")]
+    ArchiveCorrupt(ObjectId),
+    /// A read on a thread that must not block needs the archive. The engine repeats the read on a blocking thread, so
+    /// clients do not see this error.
+    #[error("internal error: this read has no access to the archive")]
+    ArchiveNotCached,
 }
 
 /// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
@@ -87,7 +100,9 @@ impl EngineError {
             Self::Overloaded { .. } => "overloaded",
             Self::OutcomeUnknown => "outcome_unknown",
             Self::Stopping => "stopping",
-            Self::Internal(_) => "internal",
+            Self::Internal(_) | Self::ArchiveNotCached => "internal",
+            Self::ArchiveUnavailable(_) | Self::ArchiveBusy => "archive_unavailable",
+            Self::ArchiveCorrupt(_) => "archive_corrupt",
             Self::DiskFull => "disk_full",
             Self::NotSwitchedOn { .. } => "feature_not_enabled",
             Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
@@ -118,7 +133,8 @@ impl EngineError {
             Self::NoLeader | Self::Stopping | Self::EncryptionKeyUnavailable => 503,
             Self::Overloaded { .. } | Self::RequestQuotaExceeded { .. } => 429,
             Self::OutcomeUnknown => 504,
-            Self::Internal(_) => 500,
+            Self::ArchiveUnavailable(_) | Self::ArchiveBusy => 503,
+            Self::Internal(_) | Self::ArchiveCorrupt(_) | Self::ArchiveNotCached => 500,
             Self::DiskFull => 507,
         }
     }

@@ -254,7 +254,13 @@ pub fn tenant_commands(tenant: &str, commands: u64) {
 /// An exceeded quota has its own counter. Other errors are ignored.
 pub fn request_failed(error: &EngineError) {
     use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
-    if let NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_) = error {
+    let is_archive = matches!(error.code(), "archive_unavailable" | "archive_corrupt");
+    if is_archive
+        || matches!(
+            error,
+            NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_)
+        )
+    {
         counter!("kaiwa_requests_failed_total", "reason" => error.code()).increment(1);
     } else if error.code() == "quota_exceeded" {
         counter!("kaiwa_quota_rejections_total").increment(1);

@@ -150,10 +150,13 @@ impl From<EngineError> for Problem {
             EngineError::OutcomeUnknown => Some(50),
             EngineError::Stopping => Some(500),
             EngineError::EncryptionKeyUnavailable => Some(RETRY_AFTER_MS),
+            EngineError::ArchiveUnavailable(_) | EngineError::ArchiveBusy => Some(RETRY_AFTER_MS),
             EngineError::DiskFull => Some(DISK_FULL_RETRY_MS),
             EngineError::Rejected(_)
             | EngineError::UnknownTenant
             | EngineError::NotSwitchedOn { .. }
+            | EngineError::ArchiveCorrupt(_)
+            | EngineError::ArchiveNotCached
             | EngineError::Internal(_) => None,
         };
         problem

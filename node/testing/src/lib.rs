@@ -51,7 +51,8 @@ use engine::engine::encoded;
 use engine::executor::CommandExecutor;
 use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantRecord};
 use engine::query::{
-    self, AnyOutput, AnyQuery, Query, QueueAvailability, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
+    self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, ReadPool, RoutingExplanation, SpareCapacity,
+    WaitStatus,
 };
 use engine::secrets::Unsealer;
 use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
@@ -168,6 +169,7 @@ pub struct InMemoryBackend {
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
     keyring: Keyring,
+    reads: ReadPool,
 }
 
 impl InMemoryBackend {
@@ -200,6 +202,11 @@ impl InMemoryBackend {
     /// Returns a handle to the in-memory key-value store that commands write to.
     pub fn row_store(&self) -> Arc<dyn RowStore> {
         Arc::new(self.rows.clone())
+    }
+
+    /// Returns a reader of the state, the key-value store and the archive.
+    pub fn reader(&self) -> LocalReader {
+        self.reads.reader(self.state.clone(), self.row_store(), ShardId(1))
     }
 
     /// Returns a copy of the routing state and key-value store for [`Self::restore_state`]. Cluster metadata is not
@@ -407,7 +414,7 @@ impl CommandExecutor for InMemoryBackend {
             .or_else(|| query.answer_with(explanation));
         match canned {
             Some(output) => Ok(output),
-            None => query.execute(&Replica::new(&self.state, &self.rows, ShardId(1), tenant)?),
+            None => self.reader().query_any(tenant, query).await,
         }
     }
 
@@ -619,6 +626,7 @@ impl TestNode {
             began_ms: AtomicU64::new(1_000),
             access_log_dedup: AccessLogDedup::default(),
             keyring: Keyring::default(),
+            reads: ReadPool::default(),
         });
         node.keyring.replace(&[AdminKey {
             name: "test".to_owned(),

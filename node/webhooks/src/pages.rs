@@ -6,12 +6,10 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::state_machine::ShardId;
-use cluster::storage::RowStore;
 use engine::actors::leader_context::LeaderContext;
 use engine::feed::Feed;
 use engine::metadata::SharedMetadata;
-use engine::query::{self, FileState, Query, Replica};
+use engine::query::{self, FileState, LocalReader, Query};
 use engine::secrets::Unsealer;
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
@@ -70,8 +68,7 @@ impl RecentPages {
 /// destinations.
 pub struct FeedCache {
     state: SharedState,
-    rows: Arc<dyn RowStore>,
-    shard: ShardId,
+    reader: LocalReader,
     metadata: SharedMetadata,
     keyring: Keyring,
     feed: Feed,
@@ -86,8 +83,7 @@ impl FeedCache {
     pub fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
         Self {
             state: leader.state.clone(),
-            rows: leader.shards.rows(),
-            shard: leader.shard,
+            reader: leader.reader.clone(),
             metadata: leader.directory.clone(),
             keyring: leader.keyring.clone(),
             feed: Feed::of(tenant, leader.shards.status().cluster),
@@ -96,11 +92,12 @@ impl FeedCache {
         }
     }
 
+    /// Runs a query that never needs the archive.
     fn ask<Q: Query>(&self, query: Q) -> io::Result<Q::Output> {
-        let replica = Replica::new(&self.state, self.rows.as_ref(), self.shard, self.feed.tenant);
-        replica
-            .and_then(|replica| replica.query(query))
-            .map_err(io::Error::other)
+        let output = self
+            .reader
+            .read_cached(self.feed.tenant, |replica| replica.query(query));
+        output.map_err(io::Error::other)
     }
 
     /// Returns the current version of the tenant's resource `name`, or `None` if it does not exist.
@@ -217,7 +214,8 @@ impl FeedCache {
         };
         while after < ends {
             let limit = (ends - after) as usize;
-            let read = self.ask(query::Feed { after, limit })?;
+            let read = self.reader.query(self.feed.tenant, query::Feed { after, limit }).await;
+            let read = read.map_err(io::Error::other)?;
             let Some(until) = read.items.last().map(|item| item.number) else {
                 break;
             };
@@ -268,8 +266,7 @@ mod tests {
         let rig = TestNode::new(Vec::new()).await;
         let cache = FeedCache {
             state: rig.node.state.clone(),
-            rows: rig.node.row_store(),
-            shard: ShardId(1),
+            reader: rig.node.reader(),
             metadata: SharedMetadata::default(),
             keyring: Keyring::default(),
             feed: Feed::of(OWN_TENANT, None::<String>),

@@ -256,6 +256,7 @@ fn platform() -> impl Strategy<Value = Command> {
             Command::UpdateArchive {
                 add: vec![object],
                 remove: removed.map(ObjectId).into_iter().collect(),
+                rekeyed: Vec::new(),
             }
         }),
         any::<[u8; 16]>().prop_map(|seed| Command::InitializeKeys { seed }),

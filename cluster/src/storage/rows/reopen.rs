@@ -86,6 +86,10 @@ impl RowStore for ReopenedRows {
         self.rows()?.get(shard, table, key)
     }
 
+    fn written_at(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<u64>> {
+        self.rows()?.written_at(shard, table, key)
+    }
+
     fn scan(
         &self,
         shard: ShardId,

@@ -47,6 +47,8 @@ pub struct LeaderContext {
     pub directory: SharedMetadata,
     /// The operator's encryption keys on this node.
     pub keyring: Keyring,
+    /// Reads the shard's local replica and its archive.
+    pub reader: crate::query::LocalReader,
 }
 
 impl LeaderContext {

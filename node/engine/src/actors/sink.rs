@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::effect::Effects;
 use super::leader_context::LeaderContext;
-use crate::query::{self, FeedRecord, Replica};
+use crate::query::{self, FeedRecord};
 
 /// All features on a node that react to events with side effects, such as webhook delivery.
 pub type Sinks = Arc<[Arc<dyn Sink>]>;
@@ -111,11 +111,14 @@ impl Subscription {
     /// # Errors
     /// Returns an error if the tenant does not exist or its rows cannot be read.
     pub async fn read_feed(&self, after: u64, limit: usize) -> Result<Vec<FeedRecord>, EngineError> {
-        // The read itself never yields, and a sink may be days behind.
+        // The read itself rarely yields, and a sink may be days behind.
         tokio::task::yield_now().await;
-        let (leader, rows) = (&self.leader, self.leader.shards.rows());
-        let replica = Replica::new(&leader.state, rows.as_ref(), leader.shard, self.tenant)?;
-        Ok(replica.query(query::Feed { after, limit })?.items)
+        Ok(self
+            .leader
+            .reader
+            .query(self.tenant, query::Feed { after, limit })
+            .await?
+            .items)
     }
 }
 

@@ -66,6 +66,8 @@ pub struct ShardSupervisor {
     pub directory: SharedMetadata,
     /// The operator's encryption keys on this node.
     pub keyring: Keyring,
+    /// The resources that all reads on this node share.
+    pub reads: crate::query::ReadPool,
     /// A receiver that is signaled when the cluster metadata may have changed.
     pub metadata_changes: watch::Receiver<()>,
     /// The actor gauges, which all shards of this node share.
@@ -114,6 +116,7 @@ impl ShardSupervisor {
             tenant_added: Notify::new(),
             directory: self.directory.clone(),
             keyring: self.keyring.clone(),
+            reader: self.reads.reader(self.state.clone(), self.shards.rows(), self.shard),
         });
         let (tenants, signed_in, measures) = {
             let shared = self.state.read();

@@ -65,8 +65,12 @@ impl Explain {
         let Self { conversation, agent } = self;
         let ask = |reply| QueueManagerMessage::Why(conversation, agent, reply);
         let waiting = leader.query_queue_manager(ask).await?;
+        let (state, rows) = (leader.state.clone(), leader.shards.rows());
+        let reader = leader.replicas.reads().reader(state, rows, leader.shard);
+        let view = reader
+            .query(leader.tenant, crate::query::Conversation(conversation))
+            .await?;
         leader.read(|replica| {
-            let view = replica.conversation(conversation)?;
             let view = view.ok_or(EngineError::Rejected(Rejection::UnknownConversation(conversation)))?;
             let now_ms = replica.state.read().at_ms();
             replica.with_tenant(|tenant| explain_routing(tenant, now_ms, &view, agent, waiting.as_ref()))

@@ -1,7 +1,7 @@
 //! Queries for conversations and their transcripts.
 
 use protocol::limits::PAGE_MAX;
-use routing::event::{ClosedConversation, ConversationView, Entry, Phase};
+use routing::event::{ConversationView, Entry, Phase};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, Seq};
 use routing::keys::{KeyPath, Seed};
 use runtime::error::EngineError;
@@ -9,8 +9,7 @@ use runtime::limits::{ENTRIES_PAGE_MAX, GATEWAY_CLOCK_SKEW_MS};
 use serde::{Deserialize, Serialize};
 
 use super::page::{page_of, page_read};
-use super::replica::{Replica, internal};
-use crate::store::tables::{CLOSED, ENTRIES, conversation_key, entry_key};
+use super::replica::Replica;
 
 /// Returns a conversation, whether open, closed or archived.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -91,27 +90,9 @@ impl ClosedConversations {
             |after| ConversationId(after.0.saturating_add(1)),
         );
         let until = dated_from(self.until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS));
-        let mut from = conversation_key(replica.tenant, from);
-        let until = conversation_key(replica.tenant, until);
-        let mut views: Vec<ConversationView> = Vec::new();
-        loop {
-            let found = replica.scan(CLOSED, &from, &until, limit)?;
-            for (key, row) in &found {
-                let id = ConversationId(key.last_chunk().copied().map_or(0, u128::from_be_bytes));
-                views.extend(
-                    replica
-                        .decryptor
-                        .decrypt_for::<ClosedConversation>(id, row)
-                        .map_err(internal)?
-                        .map(|closed| closed.view),
-                );
-            }
-            match found.last().filter(|_| found.len() == limit && views.len() < limit) {
-                // Erased conversations leave gaps, so the page is not full yet.
-                Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
-                None => return Ok(page_of(views.into_iter(), limit)),
-            }
-        }
+        let ids = replica.closed_ids_in((from, until), limit)?;
+        let views = ids.into_iter().filter_map(|id| replica.closed(id).transpose());
+        page_read(views.map(|closed| closed.map(|closed| closed.view)), limit)
     }
 }
 
@@ -134,20 +115,8 @@ pub struct Entries {
 
 impl Entries {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<Entry>, EngineError> {
-        let conversation = self.conversation;
-        // Most reads only confirm that no push was lost, and need no scan.
-        let last_seq = replica.with_tenant(|tenant| tenant.last_seq(conversation))?;
-        if last_seq.is_some_and(|last| last <= self.after) {
-            return Ok(Vec::new());
-        }
-        let [from, until] =
-            [self.after.saturating_add(1), u64::MAX].map(|seq| entry_key(replica.tenant, conversation, seq));
-        let found = replica.scan(ENTRIES, &from, &until, self.limit.clamp(1, ENTRIES_PAGE_MAX))?;
-        let transcripts = replica.transcripts();
-        let entries = found
-            .iter()
-            .filter_map(|(key, row)| transcripts.decode(conversation, key, row).transpose());
-        page_read(entries, self.limit)
+        let entries = replica.entries(self.conversation, self.after, self.limit.clamp(1, ENTRIES_PAGE_MAX))?;
+        Ok(page_of(entries.into_iter(), self.limit))
     }
 }
 

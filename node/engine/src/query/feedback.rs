@@ -1,18 +1,23 @@
-//! Reads customer feedback (ratings, survey answers and orders) from the row store.
+//! Reads customer feedback (ratings, survey answers and orders) from the row store and the archive.
 
-use cluster::state_machine::ShardId;
-use cluster::storage::RowStore;
+use archive::container::Footer;
 use protocol::attribute::origin::for_rules;
 use protocol::limits::PAGE_MAX;
 use routing::command::Value;
 use routing::contacts::{Feedback, FeedbackKind};
 use routing::event::ConversationView;
-use routing::ids::{Channel, ConversationId, Millis, QueueId, TenantId};
+use routing::ids::{Channel, ConversationId, Millis, QueueId};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use super::{Paged, internal, page_read};
-use crate::store::tables::{Decryptor, FEEDBACK, feedback_key};
+use super::page::{Paged, is_full, page_of};
+use super::replica::Replica;
+use super::segments::keys_from;
+use crate::store::block::SegmentSummary;
+use crate::store::tables::FEEDBACK;
+
+/// A number above those of all feedback. It ends a conversation's rows, so that a page advances even without any.
+const END: u64 = 1 << 63;
 
 /// The name of the conversation attribute that holds a topic. Feedback reports treat its value like one of the
 /// conversation's tags.
@@ -36,7 +41,7 @@ pub struct FeedbackRow {
     pub topics: Vec<String>,
 }
 
-/// A page of feedback rows, ordered by position. An erased row is `None`, and an empty page marks the end.
+/// A page of feedback rows, ordered by position. A position without a row is `None`, and an empty page marks the end.
 pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
 
 impl Paged for (Position, Option<FeedbackRow>) {
@@ -68,24 +73,48 @@ impl FeedbackRow {
 }
 
 /// Executes the [`super::Feedback`] query.
-pub(crate) fn page(
-    (rows, decryptor): (&dyn RowStore, &Decryptor),
-    (shard, tenant): (ShardId, TenantId),
-    (from, until): (Position, ConversationId),
-    view_of: impl Fn(ConversationId) -> Result<Option<ConversationView>, EngineError>,
-) -> Result<FeedbackPage, EngineError> {
-    let (from, until) = (feedback_key(tenant, from), feedback_key(tenant, (until, 0)));
-    let found = rows.scan(shard, FEEDBACK, &from, &until, PAGE_MAX).map_err(internal)?;
-    let read = found.iter().map(|(key, row)| {
-        let (rest, number) = key.split_last_chunk().unwrap_or((&[], &[0; 8]));
-        let id = ConversationId(rest.last_chunk().copied().map_or(0, u128::from_be_bytes));
-        let heard = match decryptor.decrypt_for(id, row).map_err(internal)? {
-            Some(feedback) => view_of(id)?.map(|view| FeedbackRow::of(feedback, view)),
-            None => None,
+pub(super) fn page(replica: &Replica<'_>, from: Position, until: ConversationId) -> Result<FeedbackPage, EngineError> {
+    let first = ConversationId(from.0.0.saturating_add(u128::from(from.1 > END)));
+    // The feedback of a running chat stays readable while the archive is unavailable.
+    let is_local = until.0.checked_sub(from.0.0) == Some(1) && replica.is_active_and_local(from.0)?;
+    let mut ids = replica.local_ids(FEEDBACK, (first, until), PAGE_MAX)?;
+    if !is_local {
+        ids = replica.add_archived_ids(ids, (first, until), PAGE_MAX, keys_with_feedback)?;
+    }
+    let mut page = FeedbackPage::new();
+    for id in ids {
+        let mut all = replica.feedback(id, !is_local)?;
+        all.retain(|(number, _)| (id, *number) >= from);
+        let view = if all.is_empty() {
+            None
+        } else {
+            replica.conversation(id)?
         };
-        Ok(((id, u64::from_be_bytes(*number)), heard))
-    });
-    page_read(read, PAGE_MAX)
+        for (number, feedback) in all {
+            page.push(((id, number), view.clone().map(|view| FeedbackRow::of(feedback, view))));
+        }
+        page.push(((id, END), None));
+        if is_full(&page, PAGE_MAX) {
+            break;
+        }
+    }
+    Ok(page_of(page.into_iter(), PAGE_MAX))
+}
+
+/// Returns the conversations in a segment that may have feedback, starting at `from`.
+fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
+    match SegmentSummary::decode(footer.metadata()) {
+        Some(summary) => {
+            let marked = footer
+                .keys()
+                .iter()
+                .copied()
+                .enumerate()
+                .filter(|(position, _)| summary.has_feedback(*position));
+            marked.map(|(_, key)| key).skip_while(|key| *key < from).collect()
+        }
+        None => keys_from(footer, from),
+    }
 }
 
 /// The attribute that marks an outbound message as a survey invitation and names the survey. Such messages are exempt

@@ -1,33 +1,62 @@
 //! Read access to one tenant's in-memory state and stored rows, for use by queries.
 
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use archive::Reader;
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
-use routing::event::{ClosedConversation, ConversationView, Entry};
-use routing::ids::{ConversationId, Seq, TenantId};
+use routing::archive::ObjectId;
+use routing::ids::{ConversationId, TenantId};
+use routing::keys::{Keys, Slot};
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::de::DeserializeOwned;
 
 use super::customers::CustomerRows;
-use super::transcript::Transcripts;
 use super::{AnyQuery, Query};
+use crate::store::block::ArchivedConversation;
 use crate::store::state_machine::SharedState;
-use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
+use crate::store::tables::Decryptor;
 
-/// One tenant's state and stored rows on this node.
+/// One tenant's state, stored rows and archive on this node. Get one from a `LocalReader`.
 ///
-/// Queries read rows after releasing the state's lock. That is safe because rows are only appended.
+/// Queries read rows after releasing the state's lock. That is safe because a row is removed only after the archive
+/// has it.
 pub struct Replica<'a> {
     pub(crate) state: &'a SharedState,
     pub(super) rows: &'a dyn RowStore,
     pub(super) decryptor: Decryptor,
     pub(super) shard: ShardId,
     pub(super) tenant: TenantId,
+    pub(super) archive: ArchiveAccess<'a>,
+    /// The number of blocks that were taken from the cache on a Tokio worker.
+    pub(super) blocks_read: Cell<usize>,
+    /// The last block that was decoded. Consecutive reads usually concern the same conversation.
+    pub(super) last_block: RefCell<Option<Arc<Block>>>,
+}
+
+/// How much of the archive a [`Replica`] can read.
+pub(super) enum ArchiveAccess<'a> {
+    None,
+    /// Only what is cached, because the thread is a Tokio worker.
+    Cached(&'a Reader),
+    Blocking(&'a Reader, tokio::runtime::Handle),
+}
+
+/// A conversation's decoded block.
+pub(super) struct Block {
+    pub object: ObjectId,
+    /// The log index up to which the object covers rows.
+    pub index: u64,
+    /// The slot of the block's key, which tells the redactions that it reflects.
+    pub slot: Slot,
+    pub content: ArchivedConversation,
 }
 
 impl<'a> Replica<'a> {
-    /// Creates a read view of a tenant, using the tenant's current encryption keys.
+    /// Creates a read view of a tenant, using the tenant's current encryption keys. It has no access to the archive.
     ///
     /// # Errors
     /// Returns [`EngineError::UnknownTenant`] if the state has no such tenant.
@@ -44,7 +73,15 @@ impl<'a> Replica<'a> {
             decryptor: Decryptor::new(keys.ok_or(EngineError::UnknownTenant)?),
             shard,
             tenant,
+            archive: ArchiveAccess::None,
+            blocks_read: Cell::default(),
+            last_block: RefCell::default(),
         })
+    }
+
+    /// Returns the tenant's encryption keys as they were when this view was created.
+    pub fn keys(&self) -> &Keys {
+        self.decryptor.keys()
     }
 
     /// Runs a query without a read barrier, so the output may be stale.
@@ -90,37 +127,10 @@ impl<'a> Replica<'a> {
         }
     }
 
-    /// Returns a conversation from the in-memory state or, if it is not there, from the archive.
-    pub(crate) fn conversation(&self, id: ConversationId) -> Result<Option<ConversationView>, EngineError> {
-        match self.with_tenant(|tenant| tenant.conversation(id))? {
-            Some(view) => Ok(Some(view)),
-            None => Ok(self.closed(id)?.map(|closed| closed.view)),
-        }
-    }
-
-    /// Returns the stored form of a closed conversation, or `None` if it has never closed or is erased. It is outdated
-    /// if the conversation is in memory, so read the state first.
-    ///
-    /// # Errors
-    /// Returns an error if the storage cannot be read.
-    pub fn closed(&self, id: ConversationId) -> Result<Option<ClosedConversation>, EngineError> {
-        self.conversation_row(id, CLOSED, &conversation_key(self.tenant, id))
-    }
-
-    /// Returns one transcript entry, or `None` if it does not exist or is erased.
-    pub(super) fn entry(&self, id: ConversationId, seq: Seq) -> Result<Option<Entry>, EngineError> {
-        let key = entry_key(self.tenant, id, seq);
-        let row = self.get(ENTRIES, &key)?;
-        row.map_or(Ok(None), |row| self.transcripts().decode(id, &key, &row))
-    }
-
-    pub(super) fn transcripts(&self) -> Transcripts<'_> {
-        Transcripts {
-            rows: self.rows,
-            decryptor: &self.decryptor,
-            shard: self.shard,
-            tenant: self.tenant,
-        }
+    /// Returns the log index that wrote a row, or `u64::MAX` if the row store does not know it.
+    pub(super) fn written_at(&self, table: u8, key: &[u8]) -> Result<u64, EngineError> {
+        let index = self.rows.written_at(self.shard, table, key).map_err(internal)?;
+        Ok(index.unwrap_or(u64::MAX))
     }
 
     pub(super) fn contacts(&self) -> CustomerRows<'_> {

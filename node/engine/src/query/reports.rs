@@ -61,11 +61,6 @@ pub struct Feedback {
 
 impl Feedback {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<FeedbackPage, EngineError> {
-        feedback::page(
-            (replica.rows, &replica.decryptor),
-            (replica.shard, replica.tenant),
-            (self.from, self.until),
-            |id| replica.conversation(id),
-        )
+        feedback::page(replica, self.from, self.until)
     }
 }

@@ -137,7 +137,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_requests_failed_total",
-        "Valid client requests that failed because the cluster was unavailable, by reason: no_leader, outcome_unknown, overloaded, disk_full, internal.",
+        "Valid client requests that failed because the cluster was unavailable, by reason: no_leader, outcome_unknown, overloaded, disk_full, archive_unavailable, archive_corrupt, internal.",
     ),
     counter(
         "kaiwa_bot_turns_total",

@@ -30,6 +30,8 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("ambiguous_address", &[422], No, "The contact has several addresses on the channel, so `to.address` is required."),
     ("ambiguous_channel_account", &[422], No, "Several accounts can send on the channel, so `to.account` is required."),
     ("api_key_invalid", &[401], No, "The API key or admin key is unknown, expired or revoked."),
+    ("archive_corrupt", &[500], Later, "An object of the archive is missing or corrupt. The message names it."),
+    ("archive_unavailable", &[503], Yes, "The request needs archived data, and the archive's storage does not respond."),
     ("bad_cursor", &[400], No, "The feed cursor is malformed or points past the end of the feed."),
     ("bad_id", &[400, 422], No, "An ID or another path parameter is malformed."),
     ("bad_idempotency_key", &[400], No, "The `Idempotency-Key` header is not of the form `<instance>-<number>`."),

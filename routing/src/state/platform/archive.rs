@@ -2,14 +2,22 @@
 
 use std::sync::Arc;
 
+use super::erasure::{self, KeyChange};
 use crate::archive::{ADD_WITHIN_MS, ArchiveObject, Catalog, ObjectId, ObjectKind, UPDATE_OBJECTS_MAX, partition_of};
 use crate::event::Receipt;
+use crate::ids::ConversationId;
+use crate::keys::Slot;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
 
-pub(crate) fn update(d: &mut Draft<'_>, add: &[ArchiveObject], remove: &[ObjectId]) -> Result<Receipt, Rejection> {
+pub(crate) fn update(
+    d: &mut Draft<'_>,
+    add: &[ArchiveObject],
+    remove: &[ObjectId],
+    rekeyed: &[(ConversationId, Slot)],
+) -> Result<Receipt, Rejection> {
     validate::at_most("number of added objects", add.len(), UPDATE_OBJECTS_MAX)?;
     validate::at_most("number of removed objects", remove.len(), UPDATE_OBJECTS_MAX)?;
     let catalog = d.base().archive();
@@ -44,6 +52,12 @@ pub(crate) fn update(d: &mut Draft<'_>, add: &[ArchiveObject], remove: &[ObjectI
     if !add.is_empty() || !remove.is_empty() {
         d.changes.archive = Some((add.to_vec(), remove.to_vec()));
     }
+    for (id, slot) in rekeyed {
+        if !add.iter().any(|object| object.partition() == Some(partition_of(*id))) {
+            return Err(validate::invalid("rekeyed", "must be in the added segments"));
+        }
+        erasure::change(d, KeyChange::Block(*id, *slot));
+    }
     Ok(d.receipt())
 }
 
@@ -64,7 +78,7 @@ impl Tenant {
 mod tests {
     use super::*;
     use crate::command::{COMMAND_SCHEMA, Command, Envelope};
-    use crate::ids::{ConversationId, Millis, TenantId};
+    use crate::ids::{Millis, TenantId};
     use crate::keys::RuleNumber;
     use crate::state::State;
 
@@ -103,7 +117,16 @@ mod tests {
 
     fn change(state: &mut State, at_ms: Millis, add: &[ArchiveObject], remove: &[u128]) -> bool {
         let (add, remove) = (add.to_vec(), remove.iter().copied().map(ObjectId).collect());
-        apply(state, at_ms, Command::UpdateArchive { add, remove }).is_ok()
+        apply(
+            state,
+            at_ms,
+            Command::UpdateArchive {
+                add,
+                remove,
+                rekeyed: Vec::new(),
+            },
+        )
+        .is_ok()
     }
 
     fn with_two_segments() -> State {

@@ -22,6 +22,8 @@ pub(crate) enum KeyChange {
     Conversation(ConversationId),
     /// Redacts an entry, whose replacement is encrypted with the key in this slot.
     Entry(ConversationId, Seq, Slot),
+    /// Erases the keys of a conversation's blocks that precede the one in this slot.
+    Block(ConversationId, Slot),
     Customers(Vec<CustomerId>),
     Before(RuleNumber, Millis, Vec<ConversationId>),
 }
@@ -141,6 +143,7 @@ impl TenantRows {
                 }
             }
             KeyChange::Entry(id, seq, slot) => keys.redact(id, seq, slot),
+            KeyChange::Block(id, slot) => keys.erase_blocks_before(id, slot),
             KeyChange::Before(rule, before_ms, still) => keys.purge_before(rule, before_ms, &still),
             KeyChange::Customers(customers) => {
                 for customer in &customers {

@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::ObjectStore;
 use protocol::token::Role;
 use reqwest::{Method, StatusCode};
-use runtime::s3::Credentials;
-use runtime::s3::S3;
-use runtime::s3::S3Timeouts;
+use runtime::config::Secret;
+use runtime::object_store::{S3Options, Timeouts};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -110,15 +111,20 @@ impl Store {
         )
     }
 
-    fn client(&self) -> S3 {
-        let patience = S3Timeouts {
-            tries: 3,
-            connect: TIMEOUT,
-            answer: TIMEOUT,
+    fn client(&self) -> Arc<dyn ObjectStore> {
+        let options = S3Options {
+            endpoint_url: Some(self.url()),
+            access_key: Some(KEY.to_owned()),
+            secret_key: Some(Secret(SECRET.to_owned())),
+            ..S3Options::default()
         };
-        let credentials = Credentials::new(KEY, SECRET);
-        S3::new(BUCKET, Some(&self.url()), "us-east-1", credentials, patience).unwrap()
+        runtime::object_store::open(&format!("s3://{BUCKET}"), &options, Timeouts::BATCH).unwrap()
     }
+}
+
+async fn object_names(store: &Arc<dyn ObjectStore>) -> Vec<String> {
+    let names = store.list(None).map_ok(|object| object.location.to_string());
+    names.try_collect().await.unwrap()
 }
 
 /// A test customer with an open conversation, who uploads and downloads files.
@@ -238,17 +244,17 @@ async fn files_are_stored_once_despite_node_and_store_failures() {
     let uploads = files.iter().map(|(path, content)| ann.uploads(&urls, path, content));
     let uploading = stream::iter(uploads).buffer_unordered(4).count();
     let killing = async {
-        let some = async || client.list().await.unwrap().len() >= 5;
+        let some = async || object_names(&client).await.len() >= 5;
         until("some files are in the store", some).await;
         nodes.cluster.kill(1).unwrap();
-        client.list().await.unwrap().len()
+        object_names(&client).await.len()
     };
     let (_, before) = tokio::join!(uploading, killing);
     assert!(before < files.len(), "all uploads finished before the node was killed");
 
     let wanted: BTreeSet<&str> = files.iter().filter_map(|(path, _)| path.rsplit('/').next()).collect();
-    let objects = client.list().await.unwrap();
-    let names: BTreeSet<&str> = objects.iter().filter_map(|(name, _)| name.rsplit('/').next()).collect();
+    let objects = object_names(&client).await;
+    let names: BTreeSet<&str> = objects.iter().filter_map(|name| name.rsplit('/').next()).collect();
     assert_eq!((names, objects.len()), (wanted.clone(), files.len()));
     let url = format!("{}/v1/conversations/{}/entries", urls[1], ann.conversation);
     let entries = ann.request(Method::GET, url).send().await.unwrap();

@@ -4,26 +4,24 @@
 //! separately.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::{Bytes, BytesMut};
 use engine::store::tables::{Cipher, FileRef, TAG_BYTES};
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
-use reqwest::{Response, StatusCode};
 use routing::files::Blob;
 use routing::limits::FILE_PART_MAX_BYTES;
 use runtime::config::FileSettings;
 use runtime::metrics;
-use runtime::s3::{Credentials, S3, S3Timeouts};
+use runtime::object_store::{S3_SCHEME, S3Options, Timeouts, is_missing};
 use tokio::time::timeout;
 
-/// The timeouts and attempt limit for S3 requests. They are short because a client is waiting.
-const REQUEST_TIMEOUT: S3Timeouts = S3Timeouts {
-    tries: 2,
-    connect: Duration::from_secs(3),
-    answer: Duration::from_secs(15),
-};
 /// The timeout for writing a file to the object store. If it expires, the file remains in the cluster's own storage.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to skip the object store after a failed write. This prevents each later upload from waiting for its own
@@ -54,7 +52,7 @@ fn part_offset(offset: u64) -> u64 {
 
 /// A client for the S3-compatible object store that holds encrypted file contents.
 pub struct FileStore {
-    s3: S3,
+    objects: Arc<dyn ObjectStore>,
     cooldown_until: Mutex<Option<Instant>>,
 }
 
@@ -64,10 +62,15 @@ impl FileStore {
         else {
             return Ok(None);
         };
-        let credentials = Credentials::new(key, &secret.0);
-        let url = settings.endpoint_url.as_deref();
+        let options = S3Options {
+            endpoint_url: settings.endpoint_url.clone(),
+            region: settings.region.clone(),
+            access_key: Some(key.clone()),
+            secret_key: Some(secret.clone()),
+            session_token: None,
+        };
         Ok(Some(Self {
-            s3: S3::new(bucket, url, &settings.region, credentials, REQUEST_TIMEOUT)?,
+            objects: runtime::object_store::open(&format!("{S3_SCHEME}{bucket}"), &options, Timeouts::INTERACTIVE)?,
             cooldown_until: Mutex::default(),
         }))
     }
@@ -87,8 +90,10 @@ impl FileStore {
             offset += part.len() as u64;
         }
         let name = name(whose);
-        let put = timeout(UPLOAD_TIMEOUT, self.s3.put(&name, object.freeze())).await;
-        let put = put.unwrap_or_else(|late| Err(late.into()));
+        let put: Result<()> = match timeout(UPLOAD_TIMEOUT, self.objects.put(&name, object.freeze().into())).await {
+            Ok(result) => result.map(drop).map_err(Into::into),
+            Err(elapsed) => Err(elapsed.into()),
+        };
         metrics::file_store_call("put", put.is_ok());
         if let Err(error) = &put {
             *self.cooldown_until.lock() = Some(Instant::now() + FAILURE_COOLDOWN);
@@ -113,24 +118,20 @@ impl FileStore {
     ) -> Result<Option<StoredFileReader>> {
         let first = from / PART_BYTES * PART_BYTES;
         let end = until.next_multiple_of(PART_BYTES).min(bytes);
-        let got = self
-            .s3
-            .get(&name(&whose), Some((part_offset(first), part_offset(end))))
-            .await;
-        metrics::file_store_call("get", got.is_ok());
-        let Some(answer) = got? else {
+        let options = GetOptions::default().with_range(Some(part_offset(first)..part_offset(end)));
+        let response = match self.objects.get_opts(&name(&whose), options).await {
+            Err(error) if is_missing(&error) => Ok(None),
+            result => result.map(Some),
+        };
+        metrics::file_store_call("get", response.is_ok());
+        let Some(response) = response? else {
             return Ok(None);
         };
-        let status = answer.status();
-        ensure!(
-            status == StatusCode::PARTIAL_CONTENT,
-            "the object store responded to a range request with {status} instead of 206"
-        );
         Ok(Some(StoredFileReader {
             key,
             at: first,
             bytes,
-            answer,
+            body: response.into_stream(),
             read: BytesMut::new(),
         }))
     }
@@ -141,9 +142,16 @@ impl FileStore {
     ///
     /// Returns an error if the store is unreachable or rejects the request.
     pub async fn remove(&self, whose: &FileRef) -> Result<()> {
-        let removed = self.s3.remove(&name(whose)).await;
-        metrics::file_store_call("delete", removed.is_ok());
-        removed
+        self.delete(&name(whose)).await
+    }
+
+    async fn delete(&self, path: &Path) -> Result<()> {
+        let deleted = match self.objects.delete(path).await {
+            Err(error) if is_missing(&error) => Ok(()),
+            result => result,
+        };
+        metrics::file_store_call("delete", deleted.is_ok());
+        Ok(deleted?)
     }
 
     /// Deletes all objects of a tenant, and returns their number.
@@ -152,18 +160,17 @@ impl FileStore {
     ///
     /// Returns an error if the store is unreachable or rejects a request.
     pub async fn remove_tenant(&self, tenant: routing::ids::TenantId) -> Result<usize> {
-        let objects = self.s3.list_under(&format!("{tenant}/")).await?;
-        for (name, _) in &objects {
-            let removed = self.s3.remove(name).await;
-            metrics::file_store_call("delete", removed.is_ok());
-            removed?;
+        let prefix = Path::from(tenant.to_string());
+        let objects: Vec<_> = self.objects.list(Some(&prefix)).try_collect().await?;
+        for object in &objects {
+            self.delete(&object.location).await?;
         }
         Ok(objects.len())
     }
 }
 
-fn name(whose: &FileRef) -> String {
-    format!("{}/{}", whose.tenant, whose.file)
+fn name(whose: &FileRef) -> Path {
+    Path::from(format!("{}/{}", whose.tenant, whose.file))
 }
 
 /// A reader that downloads a file from the object store and decrypts it one part at a time.
@@ -173,7 +180,7 @@ pub struct StoredFileReader {
     at: u64,
     /// The total size of the unencrypted file, in bytes.
     bytes: u64,
-    answer: Response,
+    body: BoxStream<'static, object_store::Result<Bytes>>,
     /// Encrypted bytes that have been received but not yet returned.
     read: BytesMut,
 }
@@ -188,13 +195,8 @@ impl StoredFileReader {
         let end = (self.at + PART_BYTES).min(self.bytes);
         let wanted = (part_offset(end) - part_offset(self.at)) as usize;
         while self.read.len() < wanted {
-            // Strip the URL from errors, because it is presigned and must not be logged.
-            let some = self
-                .answer
-                .chunk()
-                .await
-                .map_err(|error| io::Error::other(error.without_url()))?;
-            self.read.extend_from_slice(&some.ok_or(io::ErrorKind::UnexpectedEof)?);
+            let chunk = self.body.try_next().await.map_err(io::Error::other)?;
+            self.read.extend_from_slice(&chunk.ok_or(io::ErrorKind::UnexpectedEof)?);
         }
         let part = decode(&self.key, self.at, &self.read.split_to(wanted))?;
         self.at = end;

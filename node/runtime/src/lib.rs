@@ -1,5 +1,5 @@
 //! Process-level infrastructure for a kaiwa node: configuration, logging, metrics, tracing, errors, limits, caches,
-//! HTTP and S3 clients, and supervised background workers.
+//! HTTP clients, object stores, and supervised background workers.
 //!
 //! # Example
 //!
@@ -38,7 +38,6 @@ pub mod object_store;
 pub mod problem;
 pub mod quotas;
 pub mod rate_limit;
-pub mod s3;
 pub mod secrets;
 pub mod shutdown;
 pub mod template_secrets;

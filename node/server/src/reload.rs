@@ -140,6 +140,10 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
     let hidden = [
         (ADMIN_KEYS, other_keys),
         (FILES_SECRET, other_secret),
+        (
+            "archive.secret_key",
+            running.archive.s3.secret_key != read.archive.s3.secret_key,
+        ),
         ("mail.password", running.mail.password != read.mail.password),
         (ENCRYPTION_KEYS, running.encryption_keys != read.encryption_keys),
     ];

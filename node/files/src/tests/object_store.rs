@@ -44,9 +44,10 @@ async fn serve(State(store): State<Arc<Store>>, method: Method, uri: Uri, header
             let url = reqwest::Url::parse(&format!("http://store.example{uri}")).unwrap();
             let (_, prefix) = url.query_pairs().find(|(name, _)| name == "prefix").unwrap();
             let keys = objects.keys().filter_map(|path| path.strip_prefix("/files/"));
+            let details = "<Size>0</Size><LastModified>2026-01-01T00:00:00.000Z</LastModified>";
             let contents: Vec<_> = keys
                 .filter(|key| key.starts_with(&*prefix))
-                .map(|key| format!("<Contents><Key>{key}</Key></Contents>"))
+                .map(|key| format!("<Contents><Key>{key}</Key>{details}</Contents>"))
                 .collect();
             let (namespace, contents) = ("http://s3.amazonaws.com/doc/2006-03-01/", contents.concat());
             return format!(r#"<ListBucketResult xmlns="{namespace}">{contents}</ListBucketResult>"#).into_response();
@@ -59,10 +60,11 @@ async fn serve(State(store): State<Arc<Store>>, method: Method, uri: Uri, header
             let (from, last) = range.split_once('-').unwrap();
             let number = |text: &str| text.parse::<usize>().unwrap();
             let part = object.slice(number(from)..=number(last));
-            return (StatusCode::PARTIAL_CONTENT, part).into_response();
+            let range = format!("bytes {from}-{last}/{}", object.len());
+            return (StatusCode::PARTIAL_CONTENT, [("content-range", range)], part).into_response();
         }
     }
-    StatusCode::OK.into_response()
+    (StatusCode::OK, [("etag", "\"1\"")]).into_response()
 }
 
 async fn store() -> (Arc<Store>, FileSettings) {

@@ -216,6 +216,32 @@ fn object_store_secret_is_redacted() {
 }
 
 #[test]
+fn the_archive_defaults_to_the_data_directory() {
+    let archive = NodeConfig::parse("t", SMALLEST, environment(&[])).unwrap().archive;
+    assert_eq!(archive, ArchiveSettings::default());
+    assert_eq!(archive.directory(Path::new("/data")), Some("/data/archive".into()));
+}
+
+#[test]
+fn an_archive_bucket_needs_credentials() {
+    let text = format!("{SMALLEST}[archive]\nurl = \"s3://archive/kaiwa\"\n");
+    let all = errors_of(&text, &[]).join("\n");
+    assert!(
+        all.contains("`archive.access_key`: missing") && all.contains("`archive.secret_key`: missing"),
+        "{all}"
+    );
+    let given = [
+        ("KAIWA_ARCHIVE__ACCESS_KEY", "kaiwa"),
+        ("KAIWA_ARCHIVE__SECRET_KEY", "sesame"),
+    ];
+    let config = NodeConfig::parse("t", &text, environment(&given)).unwrap();
+    assert_eq!(config.archive.directory(Path::new("/data")), None);
+    assert!(!format!("{config:?}").contains("sesame"));
+    let all = errors_of(&format!("{SMALLEST}[archive]\nurl = \"gs://archive\"\n"), &[]).join("\n");
+    assert!(all.contains("not a bucket or a directory"), "{all}");
+}
+
+#[test]
 fn the_reference_document_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     if std::env::var_os("KAIWA_UPDATE").is_some() {

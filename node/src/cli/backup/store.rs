@@ -9,22 +9,20 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::Arc;
 
 use ::cluster::state_machine::ShardId;
-use anyhow::{Context, Result, bail};
-use runtime::s3::Credentials;
-use runtime::s3::S3;
-use runtime::s3::S3Timeouts;
+use anyhow::{Context, Result, ensure};
+use futures::TryStreamExt;
+use object_store::path::Path as ObjectPath;
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
+use runtime::object_store::{S3_SCHEME, S3Options, Timeouts};
 use tempfile::TempDir;
 
 const SUFFIX: &str = "backup";
-/// The S3 timeouts and attempts for backups. They are generous, because a slow backup is better than a failed one.
-const S3_TIMEOUT: S3Timeouts = S3Timeouts {
-    tries: 5,
-    connect: Duration::from_secs(10),
-    answer: Duration::from_secs(60),
-};
+/// The part size of a multipart upload. It is increased if the upload would exceed [`PARTS_MAX`] parts.
+const PART_BYTES: u64 = 64 << 20;
+const PARTS_MAX: u64 = 9_000;
 
 /// A backup file of one shard. It is displayed as its path relative to the backup location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,16 +60,16 @@ pub(super) struct PendingFile {
 
 pub(super) enum Store {
     Directory(PathBuf),
-    Bucket(Box<S3>),
+    Bucket(Arc<dyn ObjectStore>),
 }
 
 impl Store {
     /// Returns the store for a backup location, which is either `s3://bucket/prefix` or a directory path.
     pub(super) fn at(place: &str) -> Result<Self> {
-        Ok(match place.strip_prefix("s3://") {
-            Some(place) => Self::Bucket(Box::new(bucket_at(place)?)),
-            None => Self::Directory(place.into()),
-        })
+        if place.starts_with(S3_SCHEME) {
+            return bucket_at(place).map(Self::Bucket);
+        }
+        Ok(Self::Directory(place.into()))
     }
 
     /// Lists the backup files of each shard, oldest first.
@@ -112,7 +110,7 @@ impl Store {
                 let dir = path.parent().unwrap_or(dir);
                 Ok(File::open(dir)?.sync_all()?)
             }
-            Self::Bucket(bucket) => bucket.put_file(&file.to_string(), &draft.path).await,
+            Self::Bucket(bucket) => upload(bucket, &file.to_string(), &draft.path).await,
         }
     }
 
@@ -124,12 +122,8 @@ impl Store {
                 self.open(file).await?.take(bytes).read_to_end(&mut start)?;
             }
             Self::Bucket(bucket) => {
-                let answer = bucket.get(&file.to_string(), Some((0, bytes))).await?;
-                let mut answer =
-                    answer.with_context(|| format!("{file}: the backup file was not found in the bucket"))?;
-                while let Some(chunk) = answer.chunk().await? {
-                    start.extend_from_slice(&chunk);
-                }
+                let range = bucket.get_range(&ObjectPath::from(file.to_string()), 0..bytes).await;
+                start.extend_from_slice(&range.with_context(|| file.to_string())?);
             }
         }
         Ok(start)
@@ -165,37 +159,57 @@ fn files_in(dir: &Path) -> Result<Vec<BackupFile>> {
     Ok(found)
 }
 
-/// Creates an S3 client for `bucket/prefix`. The region, endpoint and credentials come from the standard `AWS_*`
-/// environment variables.
-fn bucket_at(place: &str) -> Result<S3> {
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    let region = region.unwrap_or_else(|| "us-east-1".to_owned());
-    let Some(credentials) = Credentials::from_env() else {
-        bail!(
-            "S3 credentials are missing: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and also AWS_ENDPOINT_URL if the store is not Amazon S3"
-        );
-    };
-    let url = variable("AWS_ENDPOINT_URL");
-    S3::new(place, url.as_deref(), &region, credentials, S3_TIMEOUT)
+/// Opens `s3://bucket/prefix`. The region, endpoint and credentials come from the standard `AWS_*` environment
+/// variables.
+fn bucket_at(url: &str) -> Result<Arc<dyn ObjectStore>> {
+    let options = S3Options::from_env();
+    ensure!(
+        options.has_credentials(),
+        "S3 credentials are missing: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and also AWS_ENDPOINT_URL if the store is not Amazon S3"
+    );
+    runtime::object_store::open(url, &options, Timeouts::BATCH)
 }
 
-async fn files_in_bucket(bucket: &S3) -> Result<Vec<BackupFile>> {
-    let all = bucket.list().await?;
+async fn files_in_bucket(bucket: &Arc<dyn ObjectStore>) -> Result<Vec<BackupFile>> {
+    let objects: Vec<_> = bucket.list(None).try_collect().await?;
     // Ignore objects that are not backup files.
-    Ok(all
+    Ok(objects
         .iter()
-        .filter_map(|(name, bytes)| BackupFile::parse(name, *bytes))
+        .filter_map(|object| BackupFile::parse(object.location.as_ref(), object.size))
         .collect())
 }
 
+/// Uploads a local file in parts. The object becomes visible only when it is complete.
+async fn upload(bucket: &Arc<dyn ObjectStore>, name: &str, from: &Path) -> Result<()> {
+    let file = File::open(from)?;
+    let part_bytes = PART_BYTES.max(file.metadata()?.len().div_ceil(PARTS_MAX));
+    let mut upload = bucket.put_multipart(&ObjectPath::from(name)).await?;
+    let result = upload_parts(upload.as_mut(), file, part_bytes).await;
+    if result.is_err() {
+        // The store keeps the parts of an unfinished upload, and charges for them.
+        let _ = upload.abort().await;
+    }
+    result
+}
+
+async fn upload_parts(upload: &mut dyn MultipartUpload, mut file: File, part_bytes: u64) -> Result<()> {
+    loop {
+        let mut part = Vec::new();
+        (&mut file).take(part_bytes).read_to_end(&mut part)?;
+        if part.is_empty() {
+            upload.complete().await?;
+            return Ok(());
+        }
+        upload.put_part(part.into()).await?;
+    }
+}
+
 /// Downloads an object to a temporary file, which is deleted when it is closed.
-async fn download(bucket: &S3, name: &str) -> Result<File> {
-    let answer = bucket.get(name, None).await?;
-    let mut answer = answer.context("the backup file was not found in the bucket")?;
+async fn download(bucket: &Arc<dyn ObjectStore>, name: &str) -> Result<File> {
+    let mut chunks = bucket.get(&ObjectPath::from(name)).await?.into_stream();
     let mut file = tempfile::tempfile()?;
-    while let Some(some) = answer.chunk().await? {
-        file.write_all(&some)?;
+    while let Some(chunk) = chunks.try_next().await? {
+        file.write_all(&chunk)?;
     }
     file.rewind()?;
     Ok(file)
@@ -203,7 +217,27 @@ async fn download(bucket: &S3, name: &str) -> Result<File> {
 
 #[cfg(test)]
 mod tests {
+    use object_store::memory::InMemory;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_file_round_trips_through_a_bucket() {
+        let store = Store::Bucket(Arc::new(InMemory::new()));
+        let file = BackupFile {
+            shard: ShardId(3),
+            index: 18_207,
+            bytes: 7,
+        };
+        let draft = store.draft(file.shard).unwrap();
+        fs::write(&draft.path, "content").unwrap();
+        store.commit(draft, &file).await.unwrap();
+
+        assert_eq!(store.files().await.unwrap()[&file.shard], [file]);
+        assert_eq!(store.read_start(&file, 3).await.unwrap(), b"con");
+        let downloaded = store.open(&file).await.unwrap();
+        assert_eq!(std::io::read_to_string(downloaded).unwrap(), "content");
+    }
 
     #[test]
     fn only_backup_file_names_are_parsed() {

@@ -260,7 +260,9 @@ impl Store {
         let list = async { self.objects.list_with_delimiter(None).await.map_err(listing_failed) };
         let prefixes = run("list", None, LIST_TIMEOUT, list).await?.common_prefixes;
         let tenants = prefixes.iter().filter_map(|prefix| prefix.filename()?.parse().ok());
-        Ok(tenants.collect())
+        let mut tenants: Vec<TenantId> = tenants.collect();
+        tenants.sort_unstable();
+        Ok(tenants)
     }
 }
 

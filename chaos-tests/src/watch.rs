@@ -370,6 +370,7 @@ mod tests {
             time_zones: None,
             shards: vec![shard],
             remote_shards: vec![],
+            catching_up: Vec::new(),
             replicas: None,
             zones: BTreeMap::new(),
         };

@@ -52,6 +52,8 @@ pub struct Config {
     pub raft: RaftTimeouts,
     /// The number of log entries between snapshots.
     pub snapshot_entries: u64,
+    /// The total size of the commands between snapshots, in bytes. A snapshot is taken when either limit is reached.
+    pub snapshot_log_bytes: u64,
     /// The number of extra Raft log entries to keep so that slightly lagging followers can catch up without a snapshot.
     /// Entries since the second-newest snapshot are kept in any case.
     pub retained_log_entries: u64,

@@ -58,6 +58,7 @@ pub mod fuzz;
 mod identity;
 mod known_bugs;
 pub mod limits;
+mod log_retention;
 mod membership;
 pub mod ports;
 pub mod private;

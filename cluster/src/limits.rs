@@ -52,6 +52,20 @@ pub const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(10);
 pub const APPEND_LANE: usize = 128;
 /// Size of one chunk of a snapshot transfer, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
+/// Maximum number of unacknowledged chunks in a snapshot transfer.
+pub const SNAPSHOT_CHUNKS_IN_FLIGHT: usize = 4;
+/// Maximum number of entries by which a replica may lag and still count as caught up.
+pub const CAUGHT_UP_ENTRIES: u64 = 64;
+/// How long a leader holds its log for a replica that is catching up but makes no progress.
+pub const CATCH_UP_STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Number of bytes of rows that a replica imports between syncs. It bounds what a crash loses, and keeps a transfer from
+/// filling the row store's queue, which would block the other shards.
+pub const ROWS_IMPORT_SYNC_BYTES: usize = 4 << 20;
+/// Number of bytes that the row store writes between syncs, so that a snapshot does not have to sync them all at once.
+pub const ROWS_PACE_BYTES: usize = 2 << 20;
+/// Number of bytes by which a deleted snapshot file is shortened at a time. Freeing a large file at once delays log
+/// flushes, which wait for the file system's journal.
+pub const SNAPSHOT_FREE_BYTES: u64 = 8 << 20;
 /// The scheduling priority (`nice` value) of the thread that builds a snapshot. The priority is low because a snapshot
 /// of a million conversations takes seconds of CPU time.
 pub const SNAPSHOT_NICE: i32 = 10;
@@ -168,6 +182,7 @@ const _: () = assert!(READ_MAX_BYTES + 2 * BATCH_MAX_BYTES < FRAME_MAX_BYTES);
 const _: () = assert!(APPENDS_IN_FLIGHT < APPEND_LANE);
 const _: () = assert!(SNAPSHOT_CHUNK_BYTES * 2 < FRAME_MAX_BYTES);
 const _: () = assert!(FRAME_MAX_BYTES <= LINK_QUEUE_BYTES && FRAME_MAX_BYTES <= LINK_CALLS_MAX_BYTES);
+const _: () = assert!(2 * SNAPSHOT_CHUNK_BYTES * SNAPSHOT_CHUNKS_IN_FLIGHT <= LINK_CALLS_MAX_BYTES);
 const _: () = assert!(HELLO_MAX_BYTES < FRAME_MAX_BYTES);
 const _: () = assert!(LINK_QUEUE <= LINK_CALLS_MAX);
 const _: () = assert!(FLUSH_SECONDS_MIN <= FLUSH_SECONDS && FLUSH_SECONDS as u64 <= FLUSH_WINDOW.as_secs());

@@ -11,14 +11,13 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
 use tokio::time::Instant;
 
+use crate::limits::CAUGHT_UP_ENTRIES;
 use crate::raft::entry::CommandBatch;
 use crate::raft::frames::{ChangeFrame, ChangeResponse};
 use crate::raft::{TypeConfig, node_at};
 use crate::shard::{Replica, TransferReason};
 use crate::transport::{NodeId, PeerAddress};
 
-/// Maximum number of entries by which a learner may lag when it is promoted.
-const CAUGHT_UP_ENTRIES: u64 = 64;
 /// Timeout for committing one step of a membership change.
 const STEP: Duration = Duration::from_secs(10);
 /// The smallest number of voters that lets a shard survive the failure of one node.

@@ -12,9 +12,11 @@ pub(crate) mod commits;
 pub(crate) mod digests;
 pub(crate) mod entry;
 pub(crate) mod failure;
+pub(crate) mod followers;
 pub(crate) mod frames;
 pub(crate) mod inbound;
 pub(crate) mod log;
+pub(crate) mod log_growth;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod runtime;
@@ -82,7 +84,7 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
         heartbeat_interval: times.heartbeat_ms,
         election_timeout_min: times.election_min_ms,
         election_timeout_max: times.election_max_ms,
-        // Each snapshot chunk has its own timeout. This one applies to the whole transfer.
+        // `network/transfer.rs` ignores this timeout and has one for each message.
         install_snapshot_timeout: 60_000,
         max_payload_entries: 64,
         max_append_entries: Some(256),
@@ -91,8 +93,8 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
             .saturating_mul(2)
             .saturating_add(config.retained_log_entries),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_entries),
-        // Retain the log back to the previous snapshot, which is the fallback if the newest one is corrupt.
-        max_in_snapshot_log_to_keep: config.retained_log_entries.saturating_add(config.snapshot_entries),
+        // `log_retention.rs` purges the log instead.
+        max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 64,
         enable_pre_vote: Some(true),
         removed_leader_step_down: StepDownPolicy::After(150),

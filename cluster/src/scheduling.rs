@@ -2,6 +2,8 @@
 
 use std::task::Poll;
 
+use tokio::runtime::{Handle, RuntimeFlavor};
+
 /// Lets the tasks that are already runnable run first, without using a timer or a system call.
 ///
 /// Call this before collecting a batch of work. Tokio runs a newly woken task ahead of all others, so the task would
@@ -16,6 +18,14 @@ pub async fn yield_now() {
         Poll::Pending
     })
     .await;
+}
+
+/// Runs `work`, which may block for long. On a Tokio worker, first hands the worker's other tasks to another thread.
+pub(crate) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
 }
 
 /// Lowers the priority of the current thread and the threads that it spawns. An unprivileged process cannot undo this.

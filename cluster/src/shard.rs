@@ -16,9 +16,11 @@ use crate::clock::{ShardClock, WallClock};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::error::{InvalidCommand, StartError};
 use crate::limits::COMMAND_MAX_BYTES;
+use crate::log_retention::{LogRetention, RetentionPolicy};
 use crate::proposer::{Answer, Proposer, answer_within};
 use crate::raft::digests::Digests;
 use crate::raft::failure::{FailureCause, FailureSlot};
+use crate::raft::followers::{Followers, Replication};
 use crate::raft::frames::{Lane, ProposeResponse};
 use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
@@ -28,7 +30,7 @@ use crate::raft::network::transfer::Receiver;
 use crate::raft::{Raft, StoredMembership};
 use crate::read_rounds::Rounds;
 use crate::state_machine::{ShardId, StateMachine, Validator};
-use crate::status::{Leadership, PeerProgress, Role, ShardStatus};
+use crate::status::{CatchUpProgress, Leadership, PeerProgress, Role, ShardStatus};
 use crate::storage::flush_times::FlushTimes;
 use crate::storage::{LogEngine, RowStore};
 use crate::transport::{NodeId, PeerAddress, Transport};
@@ -73,6 +75,9 @@ impl TransferReason {
 pub(crate) struct Parts {
     pub(crate) shard: ShardId,
     pub(crate) settings: Arc<openraft::Config>,
+    pub(crate) retention: RetentionPolicy,
+    /// The free space on the data directory's disk, in bytes.
+    pub(crate) free_bytes: Arc<AtomicU64>,
     pub(crate) engine: Arc<dyn LogEngine>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) rows: Arc<dyn RowStore>,
@@ -150,8 +155,10 @@ impl Replica {
             failure: FailureSlot::default(),
             reads: parts.reads,
             digests: Digests::default(),
+            growth: Arc::default(),
             in_use: Arc::default(),
         };
+        let growth = stores.growth.clone();
         let in_use = Arc::downgrade(&stores.in_use);
         let (failure, digests) = (stores.failure.clone(), stores.digests.clone());
         let flush_times = FlushTimes::default();
@@ -163,6 +170,7 @@ impl Replica {
             blocking: parts.blocking,
             streams: parts.streams,
             awaited: Default::default(),
+            followers: Followers::new(shard),
         };
         let log_engine = Arc::downgrade(&parts.engine);
         let log = LogStore::new(parts.engine, failure.clone(), flush_times.clone())?;
@@ -178,7 +186,24 @@ impl Replica {
                     reason: fatal.to_string(),
                 },
             })?;
-        let inbound = Inbound::new(shard, raft.clone(), Receiver::new(links.clone()), parts.tasks.clone());
+        let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
+        let inbound = Inbound::new(shard, raft.clone(), receiver, parts.tasks.clone());
+        let retention = LogRetention {
+            policy: parts.retention,
+            raft: raft.clone(),
+            log: log_engine.clone(),
+            growth,
+            followers: links.followers.clone(),
+            free_bytes: parts.free_bytes,
+        };
+        let stop = parts.stop.clone();
+        parts.tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = retention.run() => {}
+            }
+        });
         let replica = Arc::new(Self {
             shard,
             raft: raft.clone(),
@@ -462,6 +487,11 @@ impl Replica {
             }
         }
         false
+    }
+
+    /// Returns the progress of the replicas that are catching up. The list is empty unless this node is the leader.
+    pub(crate) fn catch_ups(&self) -> Vec<CatchUpProgress> {
+        self.links.followers.progress(&Replication::of(&self.raft))
     }
 
     pub(crate) fn status(&self) -> ShardStatus {

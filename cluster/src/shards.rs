@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod bundles;
+mod catch_up;
 mod failover;
 mod forward;
 mod gauges;
@@ -41,12 +42,13 @@ use crate::environment::{Blocking, Environment, Links, OpenLog, OpenSnapshots};
 use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartError};
 use crate::identity::Identity;
 use crate::known_bugs::put_in;
+use crate::log_retention::RetentionPolicy;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, ReadResponse};
 pub use crate::raft::frames::{Lane, Proposed};
 use crate::raft::settings;
 use crate::shard::{Parts, Replica, TransferReason};
 use crate::state_machine::{ShardId, StateMachineFactory};
-use crate::status::{Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
+use crate::status::{CatchUpProgress, Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
 use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
@@ -54,7 +56,7 @@ use crate::version::Versions;
 
 /// The delay between retries, for example while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
-/// The timeout for a membership change in one shard, including the time that a learner needs to catch up.
+/// The timeout for a membership change in one shard. It restarts whenever the new replica makes progress.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum time to wait for stopped replicas to release their storage.
 const STORAGE_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -160,6 +162,7 @@ pub trait CatchUp: Send + Sync {
 ///     tls: None,
 ///     raft: RaftTimeouts::default(),
 ///     snapshot_entries: 1_000,
+///     snapshot_log_bytes: 256 << 20,
 ///     retained_log_entries: 100,
 ///     format: 2,
 ///     reads: Versions::up_to(1),
@@ -199,6 +202,7 @@ pub(crate) struct Inner {
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
     resyncs: Resyncs,
     bundles: bundles::Bundles,
+    catch_up_reports: catch_up::Reports,
     silences: failure_detector::FailureDetector,
     /// See [`Config::format`].
     format: u16,
@@ -223,6 +227,9 @@ pub(crate) struct Inner {
 /// The settings and resources needed to open a replica on this node.
 struct Opening {
     settings: Arc<openraft::Config>,
+    retention: RetentionPolicy,
+    /// The free space on the data directory's disk in bytes, or `u64::MAX` if it is unknown.
+    free_bytes: Arc<AtomicU64>,
     factory: StateMachineFactory,
     log: OpenLog,
     snapshots: OpenSnapshots,
@@ -302,6 +309,8 @@ impl Inner {
         let replica = Replica::open(Parts {
             shard,
             settings: self.opening.settings.clone(),
+            retention: self.opening.retention,
+            free_bytes: self.opening.free_bytes.clone(),
             engine,
             snapshots,
             rows: self.rows.clone(),
@@ -351,6 +360,7 @@ impl Inner {
                 }
                 may
             }
+            ChangeFrame::Promote(learner) => self.may_promote(&replica, *learner).await,
             ChangeFrame::Switch(to) => self.may_enable(&replica, *to).await,
             _ => Ok(()),
         };
@@ -437,6 +447,8 @@ impl Shards {
             identity,
             opening: Opening {
                 settings,
+                retention: RetentionPolicy::of(&config),
+                free_bytes: Arc::new(AtomicU64::new(u64::MAX)),
                 factory,
                 log: environment.open_log,
                 snapshots: environment.open_snapshots,
@@ -453,6 +465,7 @@ impl Shards {
             closed: Mutex::default(),
             resyncs: Resyncs::default(),
             bundles: Default::default(),
+            catch_up_reports: Default::default(),
             silences: Default::default(),
             format: config.format,
             versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
@@ -545,6 +558,12 @@ impl Shards {
     pub async fn voters(&self) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
         let led = placement::led(&self.inner.all_hosted().await);
         led.into_iter().map(|(shard, (_, led))| (shard, led.voters)).collect()
+    }
+
+    /// Returns the progress of every replica that is catching up, as reported by the reachable leaders. For a few
+    /// seconds, [`Self::status`] then includes it too.
+    pub async fn catch_ups(&self) -> Vec<CatchUpProgress> {
+        self.inner.poll_catch_ups().await
     }
 
     /// Returns the shards for which this node has an open replica and is a member.
@@ -753,6 +772,7 @@ impl Shards {
             versions: self.inner.versions.reported_versions(),
             upgrade: self.inner.upgrade(),
             shards: self.inner.statuses(),
+            catching_up: self.inner.known_catch_ups(),
         }
     }
 
@@ -845,7 +865,7 @@ impl Shards {
     }
 
     /// Adds `node` as a voter of every shard, one shard at a time. It joins as a learner and is promoted once it has
-    /// caught up.
+    /// caught up. This may take any time, as long as the learner makes progress, which [`Self::status`] reports.
     ///
     /// Any member can call this method. The new node must be running, with a data directory that is empty or belongs to
     /// this cluster.

@@ -38,6 +38,9 @@ pub struct Batch<'a> {
 /// tables must end in a big-endian 8-byte sequence number. Their rows cannot be overwritten or individually deleted.
 pub const RUN_TABLES_FROM: u8 = 128;
 
+/// The table in which this crate keeps a replica's own records. The application must not use it.
+pub const RESERVED_TABLE: u8 = RUN_TABLES_FROM - 1;
+
 /// A write to the row store, the node's on-disk key-value store. The write is synced to disk before any snapshot that
 /// includes its log entry is saved.
 #[derive(Clone, Debug, PartialEq, Eq)]

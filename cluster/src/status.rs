@@ -1,6 +1,7 @@
 //! Status information about a node and its shards.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -119,6 +120,64 @@ pub struct PeerProgress {
     pub lag: u64,
 }
 
+/// What a replica that is catching up is currently doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CatchUpPhase {
+    /// The replica is not receiving anything yet.
+    Waiting,
+    /// The replica is receiving rows.
+    Rows,
+    /// The replica is receiving the snapshot file.
+    Snapshot,
+    /// The replica is restoring its state from the snapshot.
+    Install,
+    /// The replica is receiving or applying log entries.
+    Log,
+    /// The application is fetching data outside Raft. See [`crate::shards::CatchUp`].
+    Fetch,
+}
+
+impl CatchUpPhase {
+    /// Returns the phase's name in lowercase.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Rows => "rows",
+            Self::Snapshot => "snapshot",
+            Self::Install => "install",
+            Self::Log => "log",
+            Self::Fetch => "fetch",
+        }
+    }
+}
+
+/// The progress of a learner, or of a replica that needed a snapshot, as the shard's leader sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CatchUpProgress {
+    /// The shard that the replica belongs to.
+    pub shard: ShardId,
+    /// The node that has the replica.
+    pub node: NodeId,
+    /// What the replica is doing.
+    pub phase: CatchUpPhase,
+    /// The bytes of rows and snapshots that the current leader has sent.
+    pub sent_bytes: u64,
+    /// The number of log entries by which the replica is behind the leader.
+    pub lag: u64,
+    /// The bytes that the replica still has to fetch outside Raft. Known only in [`CatchUpPhase::Fetch`].
+    pub missing_bytes: u64,
+    /// Milliseconds since the replica last made progress, or `None` if it has made none under the current leader.
+    pub idle_ms: Option<u64>,
+}
+
+impl CatchUpProgress {
+    /// Returns how much is left of a `timeout` that restarts whenever the replica makes progress.
+    pub fn time_left(&self, timeout: Duration) -> Duration {
+        let idle = self.idle_ms.map_or(timeout, Duration::from_millis);
+        timeout.saturating_sub(idle)
+    }
+}
+
 /// The status of one replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
@@ -200,4 +259,6 @@ pub struct ClusterStatus {
     pub shards: Vec<ShardStatus>,
     /// The shards that have no replica on this node.
     pub remote_shards: BTreeSet<ShardId>,
+    /// The replicas that are catching up, in the shards that this node leads or whose membership it is changing.
+    pub catching_up: Vec<CatchUpProgress>,
 }

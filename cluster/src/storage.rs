@@ -19,7 +19,7 @@ mod rows_codec;
 pub mod simulated;
 pub mod snapshot;
 
-pub(crate) use rows_codec::rows_that;
+pub(crate) use rows_codec::{rows_newer_than, rows_that};
 
 use std::io;
 use std::path::PathBuf;
@@ -320,7 +320,7 @@ pub trait RowStore: Send + Sync + 'static {
     /// another replica.
     ///
     /// Pass `None` as the first `cursor`. Returns an encoded page of about `max_bytes` and the next cursor, which is
-    /// `None` after the last page.
+    /// `None` after the last page. A cursor is a full row key: the pages so far cover all smaller keys.
     ///
     /// # Errors
     ///
@@ -339,6 +339,15 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// Returns [`io::ErrorKind::InvalidData`] if the page is damaged. Also fails if the store has stopped.
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()>;
+    /// Queues a row that belongs to no log entry and is never exported. It survives a crash only if all earlier writes
+    /// and imports do.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the row is invalid, or if the store has stopped or does not support this operation.
+    fn write_local(&self, _shard: ShardId, _row: Row) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Deletes all rows of `shard` and resets its durable index, syncing the change to disk. Used before the shard's
     /// replica is rebuilt or removed from this node.
     ///

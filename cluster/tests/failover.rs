@@ -32,6 +32,7 @@ fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         tls: None,
         raft: RaftTimeouts::default(),
         snapshot_entries: 1_000,
+        snapshot_log_bytes: 256 << 20,
         retained_log_entries: 100,
         format: 2,
         reads: Versions::up_to(1),

@@ -19,6 +19,7 @@ mod harness;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use self::harness::catch_up::Interruption;
 use self::harness::faults::FAULTS;
 use self::harness::run::{Report, Settings, run, run_all};
 use self::harness::stillness::Stillness;
@@ -132,4 +133,40 @@ fn stalled_leader_is_replaced_quickly_but_slow_leader_is_not() {
         "the leader's process still responds"
     );
     assert_eq!(replaced_after_ms(false, 1, 1_000), None, "only one link is stalled");
+}
+
+fn add_node_over_a_slow_link(interruption: Interruption) -> Report {
+    let report = run(Settings {
+        slow_catch_up: Some(interruption),
+        faults_for: Duration::ZERO,
+        ..Settings::new(0)
+    });
+    assert!(
+        report.violations.is_empty(),
+        "{interruption:?}: {:#?}",
+        report.violations
+    );
+    report
+}
+
+#[test]
+fn one_snapshot_is_enough_when_the_transfer_outlasts_the_log() {
+    assert_eq!(add_node_over_a_slow_link(Interruption::None).snapshots_received, 1);
+}
+
+#[test]
+fn interrupted_transfers_resume() {
+    let whole = add_node_over_a_slow_link(Interruption::None).transferred_bytes;
+    for interruption in [
+        Interruption::LinkCut,
+        Interruption::ReceiverCrash,
+        Interruption::LeaderChange,
+    ] {
+        // Starting over would repeat 16 MB. Resuming repeats only chunks that were in flight or not yet synced.
+        let sent = add_node_over_a_slow_link(interruption).transferred_bytes;
+        assert!(
+            sent < whole + 12_000_000,
+            "{interruption:?}: {sent} bytes instead of {whole}"
+        );
+    }
 }

@@ -119,6 +119,19 @@ async fn restarted_node_catches_up_by_log_and_by_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bytes_of_log_trigger_a_snapshot() {
+    let cluster = Cluster::start_changed(1, |config| config.snapshot_log_bytes = 100).await;
+    propose_surely(&cluster.shards(1), SHARD, &"a".repeat(100)).await;
+    let taken = async {
+        while cluster.status(1, SHARD).snapshot_index == 0 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let taken = tokio::time::timeout(harness::DEADLINE, taken).await;
+    taken.expect("a snapshot is taken long before the entry limit");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_can_be_transferred() {
     let cluster = Cluster::start(2, 1_000).await;
     for to in [2, 3, 1, 3] {

@@ -13,6 +13,7 @@ mod admin;
 mod audit;
 mod backup;
 mod campaign;
+mod catch_up;
 mod cluster;
 mod explain;
 mod feed;

@@ -10,7 +10,7 @@ use crate::codec;
 use crate::limits::FRAME_MAX_BYTES;
 use crate::raft::digests::DigestAt;
 use crate::state_machine::ShardId;
-use crate::status::ClusterId;
+use crate::status::{CatchUpProgress, ClusterId};
 use crate::transport::{NodeId, PeerAddress};
 
 /// The schema version that begins every frame body.
@@ -72,6 +72,8 @@ pub(crate) mod kind {
     pub(crate) const READ_INDEX_CONFIRMED: u16 = 118;
     /// A request that asks whether the peer has also stopped hearing from the given leader.
     pub(crate) const SILENT: u16 = 119;
+    /// A request for what a learner still lacks once it has applied the given log index.
+    pub(crate) const CATCH_UP: u16 = 120;
     /// The lowest frame kind number that the application may use for its own messages. Lower numbers are reserved for
     /// this crate.
     pub(crate) const USER: u16 = 1000;
@@ -200,6 +202,8 @@ pub(crate) struct HostedShardsResponse {
     pub(crate) shards: BTreeSet<ShardId>,
     /// The shards that the node leads, with their members.
     pub(crate) led: BTreeMap<ShardId, LedShard>,
+    /// The replicas that are catching up in the shards that the node leads.
+    pub(crate) catching_up: Vec<CatchUpProgress>,
 }
 
 /// A shard's term and members, as reported by its leader.
@@ -245,6 +249,17 @@ pub(crate) enum ChangeResponse {
     /// The change was rejected because a node's build does not support the enabled or requested version of the log
     /// format.
     TooOld(String),
+    /// The learner cannot be promoted yet because it is still catching up.
+    CatchingUp(CatchUpProgress),
+}
+
+/// The response to a [`kind::CATCH_UP`] request.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct CatchUpResponse {
+    /// The learner's applied log index.
+    pub(crate) applied: u64,
+    /// The bytes that it has to fetch outside Raft, or `None` if it has not applied the requested index.
+    pub(crate) missing_bytes: Option<u64>,
 }
 
 /// The response to a [`kind::DIGESTS`] request.

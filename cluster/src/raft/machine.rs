@@ -6,12 +6,13 @@
 //! 2. Make the rows up to S durable.
 //! 3. Write and publish the snapshot file.
 //!
-//! openraft purges the log up to S only after that, so the effects of every purged entry are on disk, in the snapshot
+//! The log is purged up to S only after that, so the effects of every purged entry are on disk, in the snapshot
 //! or in rows.
 
 use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
@@ -23,11 +24,13 @@ use tokio::sync::watch;
 use super::digests::{self, DigestAt, Digests};
 use super::entry::{CommandBatch, Replies};
 use super::failure::{FailureSlot, Panicked};
+use super::log_growth::LogGrowth;
 use super::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::codec;
 use crate::environment::{Blocking, SnapshotFiles, Spool};
 use crate::known_bugs::put_in;
 use crate::limits;
+use crate::scheduling::block_in_place;
 use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
 use crate::storage::{LogPosition, RowStore};
 use crate::version::{self, Unreadable, Versions};
@@ -89,6 +92,7 @@ pub(crate) struct Stores {
     /// The versions of the log format that this build supports.
     pub(crate) reads: Versions,
     pub(crate) digests: Digests,
+    pub(crate) growth: Arc<LogGrowth>,
     /// A reference-counted token that shows that the replica's storage is in use. Every task that may still write holds
     /// a clone, and the storage is released when the last one is dropped.
     pub(crate) in_use: Arc<()>,
@@ -164,6 +168,8 @@ impl Machine {
         // Check the version before decoding, so that an unsupported entry stops the replica instead of being misread.
         self.stores.reads.must_include(version)?;
         let (at_ms, commands) = batch.decode().ok_or_else(no_batch)?;
+        let bytes: usize = commands.iter().map(Bytes::len).sum();
+        self.stores.growth.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         // A new leader may propose under an older version before it has applied its predecessor's last entries.
         self.version = self.version.max(version);
         // A new leader's clock may be behind its predecessor's, and log time must never go backward.
@@ -254,6 +260,7 @@ impl Machine {
             let (index, reason) = (index_of(meta), error.to_string());
             return Err(Unreadable::Snapshot { index, reason }.into());
         }
+        self.stores.growth.bytes.store(0, Ordering::Relaxed);
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.at_ms = at_ms;
@@ -383,6 +390,8 @@ impl Builder {
         let seconds = started.elapsed().as_secs_f64();
         metrics::histogram!("kaiwa_raft_snapshot_duration_seconds", "shard" => self.stores.shard.to_string(), "op" => "build")
             .record(seconds);
+        self.stores.growth.built_index.store(index, Ordering::Relaxed);
+        self.stores.growth.built.notify_one();
         Ok(Snapshot {
             meta: self.meta.clone(),
             snapshot: SnapshotFile::Stored { position },
@@ -413,6 +422,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        self.stores.growth.bytes.store(0, Ordering::Relaxed);
         Builder {
             stores: self.stores.clone(),
             meta: SnapshotMeta {
@@ -455,7 +465,8 @@ impl Machine {
                 self.restore(meta, &mut content)
             }
             SnapshotFile::Received(mut spool) => {
-                self.restore(meta, &mut *spool.read()?)?;
+                // Restoring takes long, and this worker may have tasks of other shards.
+                block_in_place(|| self.restore(meta, &mut *spool.read()?))?;
                 let stores = self.stores.clone();
                 let (position, digest) = (position_of(meta), self.user.get_mut().digest());
                 let blocking = stores.blocking;

@@ -21,6 +21,7 @@ use openraft::{BasicNode, OptionalSend};
 use serde::de::DeserializeOwned;
 
 use super::commits::{Awaited, coalesced};
+use super::followers::Followers;
 use super::frames::{kind, pack, unpack};
 use super::machine::SnapshotFile;
 use super::{Snapshot, TypeConfig, Vote};
@@ -42,6 +43,7 @@ pub(crate) struct Links {
     /// late requests from a stream that failed.
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) awaited: Awaited,
+    pub(crate) followers: Followers,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Links {

@@ -254,12 +254,12 @@ impl Inner {
     }
 
     /// Asks the shard's leader to perform one membership change step, retrying until it succeeds, is rejected or
-    /// `deadline` passes.
+    /// `deadline` passes. A learner that makes progress extends the deadline.
     pub(super) async fn change_by(
         &self,
         shard: ShardId,
         step: ChangeFrame,
-        deadline: Instant,
+        mut deadline: Instant,
     ) -> Result<(), MembershipError> {
         let node = match step {
             ChangeFrame::AddLearner(node, _)
@@ -300,6 +300,15 @@ impl Inner {
                 ChangeResponse::NotLeader(leader) => hint = leader,
                 ChangeResponse::Lagging(entries) => {
                     last = Some(format!("the new replica is {entries} log entries behind"))
+                }
+                ChangeResponse::CatchingUp(progress) => {
+                    self.catch_up_reports.record(progress);
+                    deadline = deadline.max(Instant::now() + progress.time_left(CHANGE_TIMEOUT));
+                    last = Some(format!(
+                        "the new replica makes no progress in phase `{}`, {} log entries behind",
+                        progress.phase.name(),
+                        progress.lag
+                    ));
                 }
                 ChangeResponse::Failed(reason) => last = Some(reason),
             }
@@ -369,6 +378,8 @@ impl Inner {
     ) -> Result<(), MembershipError> {
         self.change(shard, ChangeFrame::AddLearner(node, address.clone()))
             .await?;
-        self.change(shard, ChangeFrame::Promote(node)).await
+        let promoted = self.change(shard, ChangeFrame::Promote(node)).await;
+        self.catch_up_reports.forget(shard, node);
+        promoted
     }
 }

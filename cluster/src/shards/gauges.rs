@@ -51,6 +51,12 @@ pub(super) fn report(inner: &Inner) {
         set("kaiwa_raft_voters", status.voters.len() as u64);
         set("kaiwa_raft_learners", status.learners.len() as u64);
         set("kaiwa_raft_version", status.version.into());
+        let catch_ups = replica.catch_ups();
+        set("kaiwa_raft_catch_up_replicas", catch_ups.len() as u64);
+        set(
+            "kaiwa_raft_log_held",
+            replica.links.followers.held_after().is_some().into(),
+        );
         // Initialize the counters, because an alert on their increase needs to see the initial zero.
         counter!("kaiwa_raft_divergences_total", "shard" => shard.clone()).increment(0);
         for result in RESULTS {

@@ -144,6 +144,10 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, step) = unpack::<ChangeFrame>(body)?;
             packed(shard, inner.change_here(shard, step).await)
         }
+        kind::CATCH_UP => {
+            let (shard, index) = unpack::<u64>(body)?;
+            packed(shard, inner.catch_up_here(shard, index).await?)
+        }
         kind::TIME => {
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.clock.wall_ms())

@@ -38,6 +38,7 @@ use super::durable_file::FailStop;
 use super::rows_codec::{self, ExportPage};
 use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
+use crate::scheduling::block_in_place;
 use crate::state_machine::{Row, ShardId};
 
 /// A [`RowStore`] backed by a sled database.
@@ -100,6 +101,8 @@ struct Queue {
     /// The log index of each shard's last queued write.
     applied_queued: BTreeMap<ShardId, u64>,
     applied_written: BTreeMap<ShardId, u64>,
+    /// For each shard, a log index after which no applied entry wrote rows. It is unknown after an import.
+    newest_row: BTreeMap<ShardId, u64>,
     /// The number of callers that are waiting for the queue to be written.
     waiting: usize,
     is_closing: bool,
@@ -196,7 +199,8 @@ impl Shared {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
         while queue.bytes > limits::ROWS_PENDING_MAX_BYTES {
-            self.written.wait(&mut queue);
+            // The caller may be applying an entry on a worker that also runs Raft's timers and other shards.
+            block_in_place(|| self.written.wait(&mut queue));
             self.fail_stop.check()?;
         }
         if let Some(index) = index {
@@ -212,6 +216,11 @@ impl Shared {
         let before = queue.open.bytes;
         put(&mut queue.open);
         queue.bytes += queue.open.bytes - before;
+        match index {
+            Some(index) if queue.open.bytes > before => _ = queue.newest_row.insert(shard, index),
+            Some(_) => {}
+            None => _ = queue.newest_row.remove(&shard),
+        }
         if queue.open.is_full() {
             queue.close_batch();
         }
@@ -290,6 +299,14 @@ impl Shared {
             self.add_written("kv_get", &mut found)?;
         }
         Ok(found.rows.into_values().next())
+    }
+
+    /// Returns whether the store has no row, not even a deleted one, from key `first` to key `last`.
+    fn is_vacant(&self, first: &[u8], last: &[u8]) -> io::Result<bool> {
+        let until = [last, &[0]].concat();
+        let mut found = self.scan_pending(first, &until, 1)?;
+        self.add_written("kv_scan", &mut found)?;
+        Ok(found.rows.is_empty())
     }
 
     /// Scans the write batches that are still queued in memory. Call this before reading sled, or a batch that moves to
@@ -437,6 +454,11 @@ impl RowStore for SledRows {
         cursor: Option<Vec<u8>>,
         max_bytes: usize,
     ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
+        self.shared.fail_stop.check()?;
+        let newest_row = self.shared.queue.lock().newest_row.get(&shard).copied();
+        if newest_row.is_some_and(|newest| newest <= after) {
+            return Ok((ExportPage::new(after, up_to).finish(), None));
+        }
         let start = cursor.unwrap_or_else(|| rows_codec::row_key(shard, 0, &[]));
         let end = rows_codec::shard_end(shard).map_or(Bound::Unbounded, |end| Bound::Excluded(end.to_vec()));
         let mut page = ExportPage::new(after, up_to);
@@ -464,10 +486,17 @@ impl RowStore for SledRows {
     }
 
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        let rows = rows_codec::read_export(shard, exported)?;
+        let keys = || rows.iter().map(|(key, _)| key);
+        // On a new replica, one lookup for the page replaces one for each row.
+        let is_vacant = match (keys().min(), keys().max()) {
+            (Some(first), Some(last)) => self.shared.is_vacant(first, last)?,
+            _ => true,
+        };
         let mut newer = Vec::new();
-        for (key, stored) in rows_codec::read_export(shard, exported)? {
+        for (key, stored) in rows {
             let (index, _) = rows_codec::read_row(&stored)?;
-            let present = self.shared.stored(&key)?;
+            let present = if is_vacant { None } else { self.shared.stored(&key)? };
             let present = present
                 .map(|present| rows_codec::read_row(&present).map(|(index, _)| index))
                 .transpose();
@@ -482,6 +511,13 @@ impl RowStore for SledRows {
         self.shared.enqueue(shard, None, put)
     }
 
+    fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {
+        // Exports include only rows with an index above 0.
+        let (key, stored) = rows_codec::stored_row(shard, 0, &row)?;
+        self.shared
+            .enqueue(shard, None, |batch| batch.put(&key, [&[], &stored]))
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         let shared = &self.shared;
         shared.wait_until_written()?;
@@ -491,6 +527,7 @@ impl RowStore for SledRows {
             let mut queue = shared.queue.lock();
             queue.applied_queued.remove(&shard);
             queue.applied_written.remove(&shard);
+            queue.newest_row.remove(&shard);
         }
         shared.sync()?;
         loop {

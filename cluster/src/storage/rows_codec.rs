@@ -251,6 +251,18 @@ pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, 
     Ok(page.finish())
 }
 
+/// Returns a copy of an encoded [`ExportPage`] with only the rows that were written after the log index that `known`
+/// returns for their full key.
+pub(crate) fn rows_newer_than(shard: ShardId, exported: &[u8], known: impl Fn(&[u8]) -> u64) -> io::Result<Vec<u8>> {
+    let mut page = ExportPage::new(0, u64::MAX);
+    for (key, stored) in read_export(shard, exported)? {
+        if read_row(&stored)?.0 > known(&key) {
+            page.take(&key, &stored)?;
+        }
+    }
+    Ok(page.finish())
+}
+
 /// Verifies and decodes an [`ExportPage`]. Returns each row's key, prefixed with `shard`, and its stored value.
 pub(super) fn read_export(shard: ShardId, exported: &[u8]) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let (body, checksum) = exported

@@ -8,7 +8,7 @@ mod format;
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,6 +59,8 @@ struct Inner {
     shard: ShardId,
     /// The complete snapshots on disk, oldest first.
     published: Mutex<Vec<SnapshotInfo>>,
+    /// Cloned by each reader before it looks up its snapshot. Deleted files must stay intact while there are readers.
+    readers: Arc<()>,
     partial_count: AtomicU64,
     fail_stop: FailStop,
 }
@@ -93,6 +95,7 @@ impl SnapshotStore {
             folder: folder.to_owned(),
             shard,
             published: Mutex::new(published),
+            readers: Arc::default(),
             partial_count: AtomicU64::new(0),
             fail_stop: FailStop::default(),
         };
@@ -161,6 +164,7 @@ impl SnapshotStore {
     /// Returns [`io::ErrorKind::NotFound`] if there is no such snapshot. Also fails if the file cannot be opened or its
     /// header is damaged.
     pub fn open_reader(&self, position: LogPosition) -> io::Result<SnapshotReader> {
+        let reader = self.inner.readers.clone();
         let info = self.find(position)?;
         let mut file = BufReader::with_capacity(256 << 10, open(&info.path)?);
         let header = Header::read(&mut file, self.inner.shard)?;
@@ -168,6 +172,7 @@ impl SnapshotStore {
             left: header.state_bytes,
             state: Hashing::new(file),
             is_checked: false,
+            _reader: reader,
         })
     }
 
@@ -178,10 +183,12 @@ impl SnapshotStore {
     ///
     /// Returns an error if there is no such snapshot or its file cannot be opened.
     pub fn open_file(&self, position: LogPosition) -> io::Result<SnapshotFile> {
+        let reader = self.inner.readers.clone();
         let info = self.find(position)?;
         Ok(SnapshotFile {
             file: open(&info.path)?,
             info,
+            _reader: reader,
         })
     }
 
@@ -193,14 +200,23 @@ impl SnapshotStore {
     pub fn prune(&self, keep: usize) -> io::Result<()> {
         let mut published = self.inner.published.lock();
         let surplus = published.len().saturating_sub(keep);
+        let mut files = Vec::new();
         for info in published.drain(..surplus) {
+            // While the file is open, removing it frees no blocks and is quick.
+            files.extend(File::options().write(true).open(&info.path).ok());
             fs::remove_file(&info.path)?;
         }
+        // The apply task takes this lock to find the newest snapshot.
+        drop(published);
         if surplus > 0 {
-            sync_dir(&self.inner.folder)
-        } else {
-            Ok(())
+            sync_dir(&self.inner.folder)?;
         }
+        if Arc::strong_count(&self.inner.readers) == 1
+            && let Err(error) = files.iter().try_for_each(free_gradually)
+        {
+            tracing::debug!(%error, "failed to shorten a deleted snapshot; its space is freed at once");
+        }
+        Ok(())
     }
 
     /// Renames every snapshot file so that it is no longer used. Call this when the row store is lost, because a
@@ -236,6 +252,7 @@ pub struct SnapshotReader {
     left: u64,
     state: Hashing<BufReader<File>>,
     is_checked: bool,
+    _reader: Arc<()>,
 }
 
 impl SnapshotReader {
@@ -272,6 +289,7 @@ impl Read for SnapshotReader {
 pub struct SnapshotFile {
     file: File,
     info: SnapshotInfo,
+    _reader: Arc<()>,
 }
 
 impl SnapshotFile {
@@ -380,6 +398,19 @@ impl Drop for Partial {
         // This fails harmlessly if the file was published, because it has been renamed.
         let _ = fs::remove_file(&self.path);
     }
+}
+
+/// Frees the space of a deleted file in steps of [`limits::SNAPSHOT_FREE_BYTES`].
+fn free_gradually(file: &File) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    let mut length = metadata.len();
+    // The file may have another name, such as a hard link that an operator made.
+    while metadata.nlink() == 0 && length > limits::SNAPSHOT_FREE_BYTES {
+        length -= limits::SNAPSHOT_FREE_BYTES;
+        file.set_len(length)?;
+        file.sync_data()?;
+    }
+    Ok(())
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

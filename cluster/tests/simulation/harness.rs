@@ -6,6 +6,7 @@
 //!                   clients       faults
 //! ```
 
+pub(crate) mod catch_up;
 mod clients;
 mod clock;
 mod disk;

@@ -14,6 +14,9 @@ use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine};
 
 /// The number of zero bytes added to a large snapshot, so that it is transferred in three chunks.
 const PADDING: usize = 2_200_000;
+/// In a run with large rows, the log entries up to this index write them, about 20 MB in all.
+pub(super) const LARGE_ROWS_UNTIL: u64 = 200;
+const LARGE_ROW_BYTES: usize = 100_000;
 
 pub(super) struct Ledger {
     node: u64,
@@ -22,18 +25,20 @@ pub(super) struct Ledger {
     /// for invariant checks.
     lives: Arc<AtomicBool>,
     is_large: bool,
+    has_large_rows: bool,
     commands: BTreeSet<CommandId>,
     digest: u64,
     at_ms: u64,
 }
 
 impl Ledger {
-    pub(super) fn new(node: u64, oracle: Oracle, lives: Arc<AtomicBool>, is_large: bool) -> Self {
+    pub(super) fn new(node: u64, oracle: Oracle, lives: Arc<AtomicBool>, is_large: bool, has_large_rows: bool) -> Self {
         Self {
             node,
             oracle,
             lives,
             is_large,
+            has_large_rows,
             commands: BTreeSet::new(),
             digest: 0,
             at_ms: 0,
@@ -53,11 +58,14 @@ impl StateMachine for Ledger {
             let id = CommandId::from_le_bytes(command[..8].try_into().expect("the simulation's commands are 8 bytes"));
             self.commands.insert(id);
             self.digest = (self.digest ^ id).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(17) ^ batch.index;
-            let value = Some(Bytes::from(batch.index.to_le_bytes().to_vec()));
+            let mut value = batch.index.to_le_bytes().to_vec();
+            if self.has_large_rows && batch.index <= LARGE_ROWS_UNTIL {
+                value = [value, vec![0; LARGE_ROW_BYTES]].concat();
+            }
             applied.rows.push(Row {
                 table: 0,
                 key: command.to_vec(),
-                value,
+                value: Some(value.into()),
             });
             applied.replies.push(Bytes::new());
             ids.push(id);

@@ -110,6 +110,9 @@ struct State {
     connections: BTreeMap<(NodeId, NodeId, Purpose), Connection>,
     numbers: u64,
     weather: Weather,
+    /// The bandwidth of each connection for snapshots in bytes per second, if it is limited.
+    transfer_rate: Option<u64>,
+    transferred_bytes: u64,
 }
 
 /// The simulated network between all nodes. Clones share the same state.
@@ -132,6 +135,8 @@ impl Net {
             connections: BTreeMap::new(),
             numbers: 0,
             weather: FAIR,
+            transfer_rate: None,
+            transferred_bytes: 0,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -250,6 +255,15 @@ impl Net {
         self.state.lock().weather = weather;
     }
 
+    pub(super) fn limit_transfers(&self, bytes_per_second: u64) {
+        self.state.lock().transfer_rate = Some(bytes_per_second);
+    }
+
+    /// Returns the number of bytes delivered on the connections for snapshots.
+    pub(super) fn transferred_bytes(&self) -> u64 {
+        self.state.lock().transferred_bytes
+    }
+
     pub(super) fn clear_up(&self) {
         self.set_weather(FAIR);
     }
@@ -348,6 +362,11 @@ impl Net {
         let Way { from, to, purpose } = way;
         while let Some(frame) = frames.recv().await {
             tokio::time::sleep_until(frame.arrives).await;
+            let bytes = frame.body.len() as u64;
+            let rate = self.state.lock().transfer_rate;
+            if let Some(rate) = rate.filter(|_| purpose == Purpose::Snapshots) {
+                tokio::time::sleep(Duration::from_millis(bytes * 1_000 / rate)).await;
+            }
             self.while_held(from.node, to).await;
             if !self.passes(from.node, to) {
                 self.doom(way);
@@ -357,6 +376,7 @@ impl Net {
                 continue;
             }
             if purpose == Purpose::Snapshots {
+                self.state.lock().transferred_bytes += bytes;
                 self.pieces.send_modify(|pieces| {
                     *pieces = Pieces {
                         count: pieces.count + 1,

@@ -117,7 +117,7 @@ impl World {
     }
 
     /// Starts a new node and adds it to the cluster, retrying until that succeeds or an invariant is violated.
-    async fn add(&self, random: &mut SmallRng) {
+    pub(super) async fn add(&self, random: &mut SmallRng) {
         let new = {
             let mut state = self.members.0.lock();
             state.next += 1;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, RngSeed};
 
+use super::catch_up::Interruption;
 use super::stillness::Stillness;
 use super::world::World;
 
@@ -26,6 +27,8 @@ pub(crate) struct Settings {
     /// An optional fault that freezes the leader or its links. It is injected before the clients and the other faults
     /// start.
     pub stillness: Option<Stillness>,
+    /// If set, a node is added over a slow link before the other faults start, and its transfer is interrupted this way.
+    pub slow_catch_up: Option<Interruption>,
 }
 
 impl Settings {
@@ -38,6 +41,7 @@ impl Settings {
             leader_restore: Some(false),
             fast_clock: None,
             stillness: None,
+            slow_catch_up: None,
         }
     }
 
@@ -72,6 +76,8 @@ pub(crate) struct Report {
     pub terms: u64,
     /// The number of snapshot transfers that replicas began to receive.
     pub snapshots_received: u64,
+    /// The number of bytes delivered in snapshot transfers.
+    pub transferred_bytes: u64,
     /// The duration of the run, in simulated milliseconds.
     pub simulated_ms: u64,
     /// The number of times that each fault took effect, by name.

@@ -139,12 +139,16 @@ impl World {
             replaced_after_ms = super::stillness::replaced_after_ms(&self, still).await;
         }
         self.run_clients();
+        if let Some(interruption) = self.settings.slow_catch_up {
+            super::catch_up::add_node(&self, interruption).await;
+        }
         let changes = faults::run(&self).await;
         tokio::time::sleep(self.settings.quiet_for).await;
         self.heal(changes).await;
         Report {
             last_leader: self.leader(),
             replaced_after_ms,
+            transferred_bytes: self.net.transferred_bytes(),
             ..self.oracle.report()
         }
     }
@@ -192,8 +196,15 @@ impl World {
     async fn start_life(&self, node: u64, lives: Arc<AtomicBool>, gate: Gate) -> Result<Shards, StartError> {
         let environment = self.environment(node, lives.clone())?;
         let (oracle, is_large) = (self.oracle.clone(), self.settings.large_states());
+        let has_large_rows = self.settings.slow_catch_up.is_some();
         let factory = Arc::new(move |_| {
-            Box::new(Ledger::new(node, oracle.clone(), lives.clone(), is_large)) as Box<dyn StateMachine>
+            Box::new(Ledger::new(
+                node,
+                oracle.clone(),
+                lives.clone(),
+                is_large,
+                has_large_rows,
+            )) as Box<dyn StateMachine>
         });
         let starting = Shards::start_in(config(node), factory, Arc::new(NoService), environment);
         let started = gate.within(starting).await;
@@ -337,6 +348,7 @@ fn config(node: u64) -> Config {
         tls: None,
         raft: RaftTimeouts::default(),
         snapshot_entries: 25,
+        snapshot_log_bytes: 256 << 20,
         retained_log_entries: 10,
         format: 2,
         reads: Versions::up_to(1),

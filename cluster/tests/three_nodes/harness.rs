@@ -230,6 +230,7 @@ impl Cluster {
             }),
             raft: RaftTimeouts::default(),
             snapshot_entries: 1_000,
+            snapshot_log_bytes: 256 << 20,
             retained_log_entries: 10,
             format: 2,
             reads: Versions::up_to(1),

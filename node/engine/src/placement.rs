@@ -12,9 +12,9 @@ use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, Placemen
 
 /// How long to wait before checking replica placement again when no replica was moved.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
-/// How long a request to remove a node waits for the node's replicas to move elsewhere. The request can be repeated
-/// after a timeout.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(540);
+/// How long a request to remove a node waits while the move of its replicas makes no progress. The request can be
+/// repeated after a timeout.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(300);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
@@ -84,7 +84,7 @@ pub async fn set_leaving(engine: &Engine, node: NodeId, leaving: bool) -> Result
 /// Does nothing if no replica count is set, and does not wait if too few other nodes exist.
 ///
 /// # Errors
-/// Returns [`MembershipError::Timeout`] if the node still has a replica after nine minutes. The move continues, and the
+/// Returns [`MembershipError::Timeout`] if there is no progress for five minutes. The move continues, and the
 /// call can be repeated. Also fails if the metadata shard is unavailable.
 pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError> {
     let Some(replicas) = engine.metadata().placement.replicas else {
@@ -95,14 +95,22 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
     if usize::from(replicas) >= engine.shards().status().nodes.len() {
         return Ok(());
     }
-    let until = Instant::now() + LEAVE_TIMEOUT;
+    let mut until = Instant::now() + LEAVE_TIMEOUT;
+    let mut fewest = usize::MAX;
     loop {
-        let mut voters = engine.shards().voters().await.into_iter();
-        let held = voters.find(|(shard, voters)| *shard != METADATA_SHARD && voters.contains(&node));
-        match held {
+        let mut held = engine.shards().voters().await;
+        held.retain(|shard, voters| *shard != METADATA_SHARD && voters.contains(&node));
+        if held.len() < fewest {
+            (fewest, until) = (held.len(), Instant::now() + LEAVE_TIMEOUT);
+        }
+        // Replicas move one at a time, so progress in any shard brings this node's turn closer.
+        for progress in engine.shards().catch_ups().await {
+            until = until.max(Instant::now() + progress.time_left(LEAVE_TIMEOUT));
+        }
+        match held.into_keys().next() {
             None => return Ok(()),
-            Some((shard, _)) if Instant::now() >= until => {
-                let why = format!("a replica is still being moved off node {node}; repeat the request to continue");
+            Some(shard) if Instant::now() >= until => {
+                let why = format!("moving a replica off node {node} makes no progress; repeat the request to continue");
                 return Err(MembershipError::Timeout(shard, why));
             }
             Some(_) => tokio::time::sleep(RETRY_INTERVAL).await,

@@ -40,6 +40,29 @@ pub struct StatusBody {
     /// The zone (failure domain) of each node that has one, by node ID.
     #[serde(default)]
     pub zones: BTreeMap<String, String>,
+    /// The replicas that are catching up, in the shards that the responding node leads or whose membership it is
+    /// changing.
+    #[serde(default)]
+    pub catching_up: Vec<CatchUpBody>,
+}
+
+/// The progress of a replica that is copying data from its shard's leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CatchUpBody {
+    /// The shard that the replica belongs to.
+    pub shard: u32,
+    /// The ID of the node that has the replica.
+    pub node: u64,
+    /// What the replica is doing: `waiting`, `rows`, `snapshot`, `install`, `log` or `fetch`.
+    pub phase: String,
+    /// The number of bytes that the current leader has sent, not counting log entries.
+    pub sent_bytes: u64,
+    /// The number of log entries by which the replica is behind the leader.
+    pub lag: u64,
+    /// The number of bytes of archive objects that the replica still has to fetch. Known only in the phase `fetch`.
+    pub missing_bytes: u64,
+    /// Seconds since the replica last made progress, or `null` if it has made none under the current leader.
+    pub idle_s: Option<u64>,
 }
 
 /// The time zone database that a node uses: either the built-in one or the host's, whichever is newer.

@@ -35,6 +35,8 @@ pub struct ClusterSettings {
     pub raft: RaftTimeouts,
     /// The number of log entries between snapshots of a shard.
     pub snapshot_entries: u64,
+    /// The total size of the commands between snapshots of a shard, in bytes.
+    pub snapshot_log_bytes: u64,
     /// The number of log entries to keep before the second-newest snapshot. They let a lagging follower catch up
     /// without a snapshot transfer.
     pub retained_log_entries: u64,
@@ -408,6 +410,7 @@ impl NodeConfig {
             tls: self.tls.clone(),
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
+            snapshot_log_bytes: self.cluster.snapshot_log_bytes,
             retained_log_entries: self.cluster.retained_log_entries,
             format: routing::command::FORMAT,
             reads: crate::next_format::supported_versions(),

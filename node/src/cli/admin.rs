@@ -11,10 +11,12 @@ use serde_json::Value;
 
 use super::CliError;
 
-/// The timeout of an admin request. It is long because membership changes copy entire shards.
+/// The timeout of an admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// The timeout of a streamed download, such as a large backup.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+/// Stands in for no timeout, which a single request cannot specify.
+const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an idempotent request is retried after temporary errors, for example during a leader election.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -101,6 +103,7 @@ pub(super) struct Admin {
     url: String,
     key: String,
     http: reqwest::Client,
+    timeout: Duration,
 }
 
 impl Admin {
@@ -127,7 +130,14 @@ impl Admin {
             url,
             key,
             http: http.map_err(anyhow::Error::from)?,
+            timeout: REQUEST_TIMEOUT,
         })
+    }
+
+    /// Lets requests take any time, for operations that the server ends when they make no progress.
+    pub(super) fn without_timeout(mut self) -> Self {
+        self.timeout = NO_TIMEOUT;
+        self
     }
 
     pub(super) fn url(&self) -> &str {
@@ -151,6 +161,7 @@ impl Admin {
         let mut request = self
             .http
             .request(method, format!("{}{path}", self.url))
+            .timeout(self.timeout)
             .bearer_auth(&self.key);
         if let Some(body) = body {
             request = request.json(body);

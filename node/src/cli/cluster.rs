@@ -10,6 +10,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::admin::{Admin, AdminArgs};
+use super::catch_up::call_with_progress;
 use super::{CliError, block_on, print_line, status};
 use runtime::config::NodeConfig;
 
@@ -30,7 +31,8 @@ pub(super) enum ClusterCommand {
     /// Add a running node with an empty data directory to the cluster.
     ///
     /// The node becomes a voting replica of every shard. If the number of replicas per shard is limited, it joins only
-    /// the shards that the cluster assigns to it.
+    /// the shards that the cluster assigns to it. The command shows the progress, and fails if there is none for two
+    /// minutes.
     AddNode {
         /// ID of the new node, as set in its `node.id`
         id: u64,
@@ -171,15 +173,13 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::RotateKey { admin } => rotate_key(&admin).await,
         ClusterCommand::AddNode { id, address, admin } => {
             let body = json!({ "id": id, "address": reached_at(&address)?.to_string() });
-            Admin::new(&admin)?
-                .call(Method::POST, "/v1/admin/cluster/nodes", Some(&body))
-                .await?;
+            call_with_progress(&admin, Method::POST, "/v1/admin/cluster/nodes", Some(&body)).await?;
             print_line(&format!("node {id} was added to the cluster"));
             Ok(())
         }
         ClusterCommand::RemoveNode { id, admin } => {
             let path = format!("/v1/admin/cluster/nodes/{id}");
-            Admin::new(&admin)?.call(Method::DELETE, &path, None).await?;
+            call_with_progress(&admin, Method::DELETE, &path, None).await?;
             print_line(&format!(
                 "node {id} was removed from the cluster; stop it, and never reuse its ID"
             ));

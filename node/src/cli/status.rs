@@ -7,6 +7,7 @@ use clap::Args;
 use reqwest::Method;
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
+use super::catch_up::describe;
 use super::{CliError, print_json, print_line};
 use protocol::status::{ShardBody, StatusBody, UpgradeBody};
 
@@ -66,6 +67,11 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
         print_json(&answers)?;
     } else {
         print_line(&render(&bodies));
+        let catching_up = bodies.iter().flat_map(|body| &body.catching_up);
+        let by_replica: BTreeMap<_, _> = catching_up.map(|one| ((one.shard, one.node), one)).collect();
+        for progress in by_replica.into_values() {
+            print_line(&describe(progress));
+        }
         silent.iter().for_each(|error| print_line(&format!("{error}")));
     }
     match differing(&bodies) {

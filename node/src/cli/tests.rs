@@ -88,6 +88,7 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
         time_zones: None,
         shards: vec![shard],
         remote_shards: Vec::new(),
+        catching_up: Vec::new(),
         replicas: None,
         zones: BTreeMap::new(),
     }

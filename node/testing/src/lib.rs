@@ -505,6 +505,7 @@ impl Backend for InMemoryBackend {
             upgrade: None,
             shards: Vec::new(),
             remote_shards: Default::default(),
+            catching_up: Vec::new(),
         }
     }
 

@@ -1,11 +1,13 @@
 //! Removes erased data from the log and from older snapshots on disk.
 //!
-//! Each replica does this independently, including one that was offline. Twice per [`Config::erasure_deadline`], it takes a snapshot, purges
-//! the log up to it, starts a new log file and removes all other snapshots. Data written after a purge is removed by the next one.
+//! Each replica does this independently, including one that was offline. Twice per [`Config::erasure_deadline`], it starts a new log file,
+//! takes a snapshot, purges the log up to it and removes all other snapshots. Data written after a purge is removed by the next one.
+//! A leader that holds its log for another replica postpones this for as long as the deadline allows.
 //!
 //! [`Config::erasure_deadline`]: crate::config::Config::erasure_deadline
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +20,15 @@ use crate::state_machine::ShardId;
 
 /// The interval between checks for replicas that are due for compaction, which is also the retry delay.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How long to wait for the entries of the closed log file to be applied.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time of a replica's next compaction, and the log index that its last compaction covered.
 struct CompactionState {
     next: Instant,
+    /// Until when the next compaction can wait for a replica that is catching up, or `None` if erased data from before
+    /// the last compaction may remain.
+    latest: Option<Instant>,
     up_to: u64,
 }
 
@@ -30,20 +37,30 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
     loop {
         tokio::time::sleep(PAUSE.min(within / 4)).await;
         for replica in inner.replicas() {
+            let now = Instant::now();
+            // The last eighth of the deadline is left for the compaction itself.
+            let latest = now + within / 8 * 7;
             // Compact soon after startup, because the data may be old and the node may restart often.
             let cleaned = all.entry(replica.shard).or_insert_with(|| CompactionState {
-                next: Instant::now() + within / 8,
+                next: now + within / 8,
+                latest: None,
                 up_to: 0,
             });
-            let applied = replica.mark.borrow().index;
-            if Instant::now() < cleaned.next || applied == cleaned.up_to {
+            if replica.mark.borrow().index == cleaned.up_to {
+                // Nothing has been erased since the last compaction.
+                cleaned.latest = cleaned.latest.and(Some(latest));
                 continue;
             }
-            match replica.clean(&inner, applied).await {
-                Ok(()) => {
+            let is_held = replica.links.followers.held_after().is_some();
+            if now < cleaned.next || (is_held && cleaned.latest.is_some_and(|latest| now < latest)) {
+                continue;
+            }
+            match replica.clean(&inner).await {
+                Ok((up_to, is_complete)) => {
                     *cleaned = CompactionState {
                         next: Instant::now() + within / 2,
-                        up_to: applied,
+                        latest: is_complete.then_some(latest),
+                        up_to,
                     }
                 }
                 Err(why) => {
@@ -55,17 +72,34 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
 }
 
 impl Replica {
-    async fn clean(&self, inner: &Inner, applied: u64) -> Result<(), String> {
+    /// Compacts the log. Returns the index up to which it was purged, and whether that covers all older log files.
+    async fn clean(&self, inner: &Inner) -> Result<(u64, bool), String> {
+        let (log, snapshots) = (self.log.clone(), self.links.snapshots.clone());
+        let begin_file = move || {
+            let log = log
+                .upgrade()
+                .ok_or_else(|| io::Error::other("the replica has stopped"))?;
+            log.begin_file()?;
+            io::Result::Ok(log.state()?.last.map_or(0, |last| last.index))
+        };
+        let last = in_background(inner, begin_file).await?;
+        let is_complete = self.wait_applied(last, Instant::now() + APPLY_TIMEOUT).await;
+        let applied = self.mark.borrow().index;
         self.fresh_snapshot(applied).await?;
+        if self.links.followers.held_after().is_some_and(|held| held < applied) {
+            self.links.followers.abandon_holds("erasure");
+        }
         let purged = self.raft.trigger().purge_log(applied).await;
         purged.map_err(|error| error.to_string())?;
-        let (log, snapshots) = (self.log.clone(), self.links.snapshots.clone());
-        let clean = move || {
-            let stopped = || std::io::Error::other("the replica has stopped");
-            log.upgrade().ok_or_else(stopped)?.begin_file()?;
-            snapshots.keep_newest()
-        };
-        let cleaned = inner.blocking.run_in_background("cleaning", SNAPSHOT_NICE, clean).await;
-        cleaned.and_then(|done| done).map_err(|error| error.to_string())
+        in_background(inner, move || snapshots.keep_newest()).await?;
+        Ok((applied, is_complete))
     }
+}
+
+async fn in_background<T: Send + 'static>(
+    inner: &Inner,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let done = inner.blocking.run_in_background("cleaning", SNAPSHOT_NICE, work).await;
+    done.and_then(|done| done).map_err(|error| error.to_string())
 }

@@ -81,6 +81,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, dir: PathBuf, stop: CancellationTok
 impl Inner {
     fn record_disk_space(&self, room: DiskSpace) {
         gauge!("kaiwa_storage_free_bytes").set(room.free_bytes as f64);
+        self.opening.free_bytes.store(room.free_bytes, Ordering::Relaxed);
         let was_low = self.disk_low.load(Ordering::Relaxed);
         let is_low = room.is_low(was_low);
         self.disk_low.store(is_low, Ordering::Relaxed);

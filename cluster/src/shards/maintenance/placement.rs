@@ -177,6 +177,7 @@ impl Inner {
         });
         HostedShardsResponse {
             led: led.collect(),
+            catching_up: self.replicas().iter().flat_map(|replica| replica.catch_ups()).collect(),
             shards: self
                 .identity
                 .get()
@@ -227,14 +228,15 @@ impl Inner {
         }
     }
 
-    /// Asks `node` to create or delete its replica of `shard`, retrying until it succeeds or times out.
+    /// Asks `node` to create or delete its replica of `shard`, retrying until it succeeds or makes no progress for a
+    /// while.
     async fn place(
         self: &Arc<Self>,
         shard: ShardId,
         node: NodeId,
         what: PlacementFrame,
     ) -> Result<(), MembershipError> {
-        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let mut deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let answer = match node == self.node {
                 true => Some(self.place_here(shard, what).await),
@@ -250,6 +252,12 @@ impl Inner {
             };
             if self.stop.is_cancelled() {
                 return Err(MembershipError::Stopped);
+            }
+            if Instant::now() >= deadline {
+                let mut all = self.poll_catch_ups().await.into_iter();
+                let progress = all.find(|progress| (progress.shard, progress.node) == (shard, node));
+                deadline =
+                    Instant::now() + progress.map_or(Duration::ZERO, |progress| progress.time_left(CHANGE_TIMEOUT));
             }
             if Instant::now() >= deadline {
                 return Err(MembershipError::Timeout(shard, format!("node {node}: {why}")));

@@ -25,8 +25,7 @@ use crate::environment::{Resync, SnapshotFiles};
 use crate::error::StartError;
 use crate::limits::{RECOVERY_BACKOFF_MAX, RECOVERY_BACKOFF_MIN, RESYNC_BACKOFF};
 use crate::raft::frames::{kind, pack, unpack};
-use crate::raft::network::transfer::Receiver;
-use crate::raft::network::{Links, transfer};
+use crate::raft::network::transfer::{self, Receiver};
 use crate::raft::{LogId, Snapshot};
 use crate::shard::Replica;
 use crate::shards::Inner;
@@ -195,15 +194,12 @@ impl Inner {
 
     /// Fetches the leader's snapshot and rows into the storage of a closed replica.
     async fn take_state(&self, shard: ShardId, snapshots: Arc<dyn SnapshotFiles>) -> io::Result<()> {
-        let receiver = Arc::new(Receiver::new(Links {
-            awaited: Default::default(),
+        let receiver = Arc::new(Receiver::new(
             shard,
-            transport: self.transport.clone(),
-            rows: self.rows.clone(),
-            snapshots: snapshots.clone(),
-            blocking: self.blocking,
-            streams: self.opening.streams.clone(),
-        }));
+            self.rows.clone(),
+            snapshots.clone(),
+            self.blocking,
+        ));
         self.resyncs.receivers.lock().insert(shard, receiver.clone());
         let asked = self.request_resync(shard).await;
         self.resyncs.receivers.lock().remove(&shard);

@@ -86,6 +86,7 @@ impl SledRows {
         let file = File::open(path.join(SLED_FILE))?;
         let queue = Queue {
             applied_queued: applied.clone(),
+            newest_row: applied.clone(),
             applied_written: applied,
             ..Queue::default()
         };

@@ -124,6 +124,10 @@ impl RowStore for ReopenedRows {
         self.rows()?.import(shard, exported)
     }
 
+    fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {
+        self.rows()?.write_local(shard, row)
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         self.rows()?.clear(shard)
     }

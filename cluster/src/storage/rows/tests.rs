@@ -432,3 +432,31 @@ fn forget_runs_deletes_only_whole_runs_in_range() {
     rows.forget_runs(SHARD, TABLE, &key(2, 0), &key(2, u64::MAX)).unwrap();
     assert_eq!(numbers(&rows, 2), (90..100).collect::<Vec<_>>(), "the last run is kept");
 }
+
+#[test]
+fn export_skips_the_scan_only_when_no_row_is_newer() {
+    let (dir, other_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (rows, replica) = (open(dir.path()), open(other_dir.path()));
+    rows.write(SHARD, 2, vec![row(0, b"a", Some("1"))]).unwrap();
+    rows.barrier(SHARD, 9).unwrap();
+    // With a page size of 0, a scan stops at its first row and returns a cursor.
+    let scans = |rows: &SledRows, after| rows.export(SHARD, after, 9, None, 0).unwrap().1.is_some();
+    assert!(scans(&rows, 1));
+    assert!(!scans(&rows, 2));
+
+    replica.write(SHARD, 1, vec![row(0, b"b", Some("2"))]).unwrap();
+    replica.import(SHARD, &export_all(&rows, 1, 9)[0]).unwrap();
+    replica.barrier(SHARD, 9).unwrap();
+    assert!(scans(&replica, 1), "imported rows are newer");
+}
+
+#[test]
+fn local_rows_are_not_exported() {
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
+    let empty = export_all(&rows, 0, 9);
+    rows.write_local(SHARD, row(0, b"a", Some("1"))).unwrap();
+    rows.barrier(SHARD, 9).unwrap();
+    assert_eq!(rows.get(SHARD, 0, b"a").unwrap(), Some(Bytes::from("1")));
+    assert_eq!(export_all(&rows, 0, 9), empty);
+}

@@ -12,6 +12,7 @@ pub(super) fn run(shared: &Arc<Shared>) {
     // Also applies to sled threads spawned from here. With three nodes on two cores, write bursts raised the p99
     // message latency.
     yield_to_foreground(limits::ROWS_WRITER_NICE);
+    let mut unsynced_bytes = 0;
     while let Some(write_batch) = next_batch(shared) {
         let mut batch = sled::Batch::default();
         let mut rows = 0;
@@ -28,6 +29,14 @@ pub(super) fn run(shared: &Arc<Shared>) {
         }
         drop(writing);
         finish(shared, &write_batch);
+        // One large sync before a snapshot would delay the log's flushes, which share the disk.
+        unsynced_bytes += write_batch.bytes;
+        if unsynced_bytes >= limits::ROWS_PACE_BYTES {
+            unsynced_bytes = 0;
+            if shared.sync().is_err() {
+                return;
+            }
+        }
     }
 }
 

@@ -238,6 +238,18 @@ impl RowStore for SimulatedRows {
         })
     }
 
+    fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {
+        let rows = vec![rows_codec::stored_row(shard, 0, &row)?];
+        self.with_file(|file| {
+            file.take(Change {
+                shard,
+                index: None,
+                rows,
+            });
+            Ok(())
+        })
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         self.with_file(|file| {
             file.make_durable(file.waiting.len());

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use cluster::state_machine::ShardId;
-use cluster::status::{ClusterStatus, Role, ShardStatus, Upgrade};
+use cluster::status::{CatchUpProgress, ClusterStatus, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::http::caller::Administrator;
@@ -15,7 +15,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply};
 use policy::time_zones::current;
-use protocol::status::{ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
+use protocol::status::{CatchUpBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -167,6 +167,18 @@ fn replica(from: &ShardStatus) -> ShardBody {
     }
 }
 
+fn catch_up(from: &CatchUpProgress) -> CatchUpBody {
+    CatchUpBody {
+        shard: from.shard.0,
+        node: from.node.0,
+        phase: from.phase.name().to_owned(),
+        sent_bytes: from.sent_bytes,
+        lag: from.lag,
+        missing_bytes: from.missing_bytes,
+        idle_s: from.idle_ms.map(|ms| ms / 1_000),
+    }
+}
+
 /// Retrieves this node's view of the cluster.
 ///
 /// The status includes nodes, shards, leaders, log indexes and replication lag. The node answers from its local state,
@@ -188,6 +200,7 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         upgrade,
         shards,
         remote_shards,
+        catching_up,
     } = state.backend.status();
     let directory = state.backend.metadata();
     Ok(axum::Json(StatusBody {
@@ -223,6 +236,7 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         },
         shards: shards.iter().map(replica).collect(),
         remote_shards: remote_shards.iter().map(|shard| shard.0).collect(),
+        catching_up: catching_up.iter().map(catch_up).collect(),
         replicas: directory.placement.replicas,
         zones: {
             let zones = directory.placement.zones.iter();
@@ -234,12 +248,13 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
 /// Adds a node to the cluster.
 ///
 /// The node must be running with an empty data directory. For each shard, it joins as a learner, catches up and is
-/// promoted to voter. If the request is interrupted, repeat it.
+/// promoted to voter. The request lasts as long as the node makes progress, which the cluster status reports in
+/// `catching_up`. If the request is interrupted, repeat it.
 ///
 /// # Errors
 /// Returns `node_id_in_use` if the ID belonged to a removed node, `node_unreachable` if the node cannot be reached, and
 /// `cluster_mismatch` if it belongs to another cluster. Returns `incompatible_format` or `build_too_old` if its build
-/// is incompatible, and `not_finished` if the change timed out.
+/// is incompatible, and `not_finished` if the change made no progress for two minutes.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/nodes", tag = "cluster", request_body = NodeBody,
     responses((status = 204)),

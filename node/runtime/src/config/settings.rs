@@ -126,6 +126,15 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "cluster",
+        key: "snapshot_log_bytes",
+        kind: Kind::Integer(1 << 20, 1 << 40, |d, v| d.config.cluster.snapshot_log_bytes = v),
+        default: "268435456",
+        needed: false,
+        doc: "Total size of the commands between two snapshots of a shard, in bytes. A snapshot is taken when this \
+              limit or `snapshot_entries` is reached.",
+    },
+    Setting {
+        section: "cluster",
         key: "retained_log_entries",
         kind: Kind::Integer(0, 100_000_000, |d, v| d.config.cluster.retained_log_entries = v),
         default: "5000",
@@ -899,6 +908,7 @@ pub fn blank() -> NodeConfig {
         cluster: ClusterSettings {
             raft: RaftTimeouts::default(),
             snapshot_entries: 0,
+            snapshot_log_bytes: 0,
             retained_log_entries: 0,
             shard_count: 0,
             auto_upgrade_after_s: 0,

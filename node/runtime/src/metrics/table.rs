@@ -433,6 +433,26 @@ pub const METRICS: &[Metric] = &[
         "Time to build, send or install a snapshot.",
     ),
     gauge("kaiwa_raft_snapshot_bytes", "Size of the latest snapshot."),
+    expiring_gauge(
+        "kaiwa_raft_catch_up_replicas",
+        "Replicas that are catching up with this leader.",
+    ),
+    counter(
+        "kaiwa_raft_catch_up_sent_bytes_total",
+        "Bytes of rows and snapshots sent to replicas that are catching up.",
+    ),
+    counter(
+        "kaiwa_raft_catch_up_resumptions_total",
+        "Snapshot transfers that continued an interrupted one.",
+    ),
+    expiring_gauge(
+        "kaiwa_raft_log_held",
+        "1 if the leader keeps its log for a replica that is catching up.",
+    ),
+    counter(
+        "kaiwa_raft_log_holds_abandoned_total",
+        "Times that the leader stopped keeping its log before a replica had caught up, by reason: stalled, disk_space, erasure.",
+    ),
     histogram(
         "kaiwa_storage_fsync_duration_seconds",
         None,

@@ -1,0 +1,16 @@
+//! What the state machine tells the task that starts snapshots and purges the log.
+
+use std::sync::atomic::AtomicU64;
+
+use tokio::sync::Notify;
+
+/// A replica's progress since its last snapshot.
+#[derive(Default)]
+pub(crate) struct LogGrowth {
+    /// The total size of the commands applied since the state was last captured or restored.
+    pub(crate) bytes: AtomicU64,
+    /// The log index of the last snapshot that this replica built.
+    pub(crate) built_index: AtomicU64,
+    /// Notified when a snapshot has been built.
+    pub(crate) built: Notify,
+}

@@ -956,13 +956,30 @@ pub enum Command {
         /// has no fallback.
         classification: Option<Classification>,
     },
+    /// Brings an evicted conversation back into memory, unchanged. It has no effect if the conversation is in memory.
+    ///
+    /// A node proposes this command after another command fails with [`crate::rejection::Rejection::Evicted`]. See
+    /// [`crate::event::ClosedConversation::into_restore`].
+    Restore {
+        /// The closed conversation to restore.
+        conversation: ConversationId,
+        /// The conversation's stored record.
+        record: Blob,
+        /// The attributes from the stored view.
+        attributes: std::sync::Arc<BTreeMap<String, Value>>,
+        /// The feature state from the stored view.
+        features: crate::features::Features,
+        /// A log time at which the conversation was not in memory, and after which the record was read. The command is
+        /// rejected once this is [`crate::limits::EVICT_AFTER_MS`] in the past, because the record may then be stale.
+        read_at_ms: Millis,
+    },
     /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
 
     // ---- feature state
     /// Adds and removes a conversation's tags. Removals are applied first.
     ChangeTags {
-        /// The conversation to tag. It must be open or in wrap-up.
+        /// The conversation to tag. It may be closed.
         conversation: ConversationId,
         /// The names of the tags to add.
         add: BTreeSet<String>,

@@ -178,12 +178,23 @@ pub enum Event {
         /// The time from the last assignment to the end of wrap-up, in milliseconds.
         handled_ms: u64,
     },
-    /// A closed conversation was removed from the replicated state and can no longer be reopened.
+    /// A closed conversation was removed from the replicated state, and must be stored as a [`ClosedConversation`].
     Archived {
-        /// The conversation that was archived.
+        /// The conversation that was evicted.
         conversation: ConversationId,
-        /// A final snapshot of the conversation's status, to be stored in the archive.
+        /// The conversation's status.
         view: Box<ConversationView>,
+        /// The record from which the conversation can be restored.
+        record: Blob,
+    },
+    /// An evicted conversation was brought back into the replicated state, unchanged.
+    Restored {
+        /// The conversation that was restored.
+        conversation: ConversationId,
+        /// The sequence number of its last transcript entry.
+        last_seq: Seq,
+        /// The sequence number of the last entry that the customer may see.
+        last_seq_for_customer: Seq,
     },
 
     // ---- for the queue manager
@@ -326,8 +337,6 @@ pub enum Event {
         entry: Box<Entry>,
         /// The slot of the key that encrypts the replacement.
         slot: Slot,
-        /// The encoded view that replaces the stored view of an archived conversation, if it changed.
-        archived_view: Option<Blob>,
     },
     /// A conversation started with content from another one, so it must be erased together with it.
     Derived {
@@ -667,7 +676,7 @@ pub enum Phase {
 pub struct ClosedConversation {
     /// The conversation's status, for readers.
     pub view: ConversationView,
-    /// The encoded internal row, from which the state can restore the conversation.
+    /// The encoded internal row. Together with the view, it lets the state restore the conversation.
     pub record: Blob,
 }
 

@@ -220,6 +220,19 @@ impl History {
                 self.entries.remove(conversation);
                 self.ages.remove(conversation);
             }
+            &Event::Restored {
+                conversation,
+                last_seq: last,
+                last_seq_for_customer: last_for_customer,
+            } => {
+                _ = self.entries.insert(
+                    conversation,
+                    Entries {
+                        last,
+                        last_for_customer,
+                    },
+                )
+            }
             _ => {}
         }
         Ok(())

@@ -45,7 +45,7 @@
 //!
 //! ```text
 //!   start ─► scheduled ─► waiting     any open conversation can also be snoozed back to scheduled
-//!   start ─► waiting ─► offered ─► assigned ─► wrap_up ─► closed ─► (archived)
+//!   start ─► waiting ─► offered ─► assigned ─► wrap_up ─► closed ◄─► (evicted)
 //!               ▲  ▲        │         │  ▲                   │
 //!               │  └────────┘         │  └─ resume ─ paused  │
 //!               │  declined, expired  │              ▲───────┤ pause

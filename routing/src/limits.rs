@@ -231,14 +231,21 @@ pub const UNSEEN_MENTIONS_MAX: usize = 100;
 /// The number of recent message IDs from a channel provider that each conversation retains per direction. They are used
 /// to detect duplicate deliveries and to match delivery reports to messages.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;
-/// How long the server keeps trying to deliver an outbound message, in milliseconds (three days). A conversation on an
-/// asynchronous channel stays unarchived for at least this long after its last message.
+/// How long the server keeps trying to deliver an outbound message, in milliseconds (three days). Redelivered inbound
+/// messages are recognized for at least this long after a conversation's last message.
 pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
 /// The maximum number of outbound messages per conversation that can be queued for delivery to a channel provider.
 /// Further messages fail immediately.
 pub const UNSENT_MAX: usize = 1_000;
-/// The minimum time before an ended call is archived, in milliseconds (one hour). It allows the recording and
-/// transcript to be attached.
+/// How long a closed conversation stays in memory after it last changed or was restored, in milliseconds (one minute).
+pub const EVICT_AFTER_MS: u64 = 60_000;
+/// The encoded size in bytes above which a closed conversation is stored without its routing details, so that it fits
+/// into one storage row and one command.
+pub const CLOSED_MAX_BYTES: u64 = 120 << 10;
+/// The maximum encoded size in bytes of the customer's command results that leave memory with a conversation.
+pub const EVICTED_WINDOWS_MAX_BYTES: u64 = 4 << 10;
+/// The time within which an ended call's recording and transcript are expected, in milliseconds (one hour). Retention
+/// spares the call until then.
 pub const CALL_RETENTION_MS: u64 = 3_600_000;
 /// The maximum number of users whose read position is tracked in one conversation.
 pub const READERS_MAX: usize = 64;

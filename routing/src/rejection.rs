@@ -13,7 +13,7 @@ pub enum Rejection {
     /// The command's tenant does not exist on this shard.
     #[error("the tenant was not found on this shard")]
     UnknownTenant,
-    /// The conversation does not exist or has been archived.
+    /// The conversation does not exist or has been erased.
     #[error("conversation {0} was not found")]
     UnknownConversation(ConversationId),
     /// The tenant has no agent with this ID.
@@ -218,6 +218,15 @@ pub enum Rejection {
     /// The data cannot be erased, redacted or deleted, because a legal hold protects it.
     #[error("the data is under a legal hold; release the hold first")]
     LegalHold,
+    /// The command needs a conversation that is not in memory. If it is stored, apply
+    /// [`crate::command::Command::Restore`] and repeat the command. Otherwise it does not exist.
+    #[error("conversation {conversation} was not found")]
+    Evicted {
+        /// The conversation to restore.
+        conversation: ConversationId,
+        /// The time of the rejected command, in Unix milliseconds.
+        at_ms: u64,
+    },
 }
 
 impl Rejection {
@@ -225,7 +234,7 @@ impl Rejection {
     pub fn code(&self) -> &'static str {
         match self {
             Self::UnknownTenant => "unknown_tenant",
-            Self::UnknownConversation(_) => "unknown_conversation",
+            Self::UnknownConversation(_) | Self::Evicted { .. } => "unknown_conversation",
             Self::UnknownAgent(_) => "unknown_agent",
             Self::UnknownQueue(_) => "unknown_queue",
             Self::UnknownSkill(_) => "unknown_skill",

@@ -30,7 +30,7 @@ pub use outcome::{Counts, End, Outcome, Sink};
 pub use workload::{Arrival, Input, InputKind, Patience, Reply, Service, Step, StepAction, shift};
 
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope};
-use crate::event::{AgentItemKind, CloseOutcome, Event, Receipt, TenantEvent, UnassignReason};
+use crate::event::{AgentItemKind, CloseOutcome, ClosedConversation, Event, Receipt, TenantEvent, UnassignReason};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use crate::limits;
 use crate::queue_manager::{DecisionOutcome, QueueManager};
@@ -90,6 +90,8 @@ pub struct World {
     /// The number of workload inputs, planned actions and timer wakeups processed so far.
     happened: u64,
     visits: BTreeMap<ConversationId, Visit>,
+    /// The evicted conversations that their customers will reopen.
+    evicted: BTreeMap<ConversationId, ClosedConversation>,
     counts: Counts,
     told: Vec<TenantEvent>,
 }
@@ -109,6 +111,7 @@ impl World {
             intentions: 0,
             happened: 0,
             visits: BTreeMap::new(),
+            evicted: BTreeMap::new(),
             counts: Counts::default(),
             told: Vec::new(),
         };
@@ -267,6 +270,11 @@ impl World {
     /// Applies a command from a customer, an agent or the workload. A rejection is counted and does not stop the
     /// simulation.
     fn act<S: Sink>(&mut self, command: Command, sink: &mut S) {
+        if let Command::Reopen { conversation, .. } = &command
+            && let Some(closed) = self.evicted.remove(conversation)
+        {
+            self.act(closed.into_restore(self.now_ms), sink);
+        }
         if let Err(rejection) = self.apply(command, sink) {
             *self.counts.rejected_actions.entry(rejection.code()).or_default() += 1;
         }
@@ -448,6 +456,14 @@ impl World {
                     self.intend(after_ms, conversation, PlannedAction::FinishesWrapUp { agent, epoch });
                 }
                 self.closed(visit, outcome, sink);
+            }
+            Event::Archived {
+                conversation,
+                view,
+                record,
+            } if self.visits.contains_key(conversation) => {
+                let (view, record) = ((**view).clone(), record.clone());
+                self.evicted.insert(*conversation, ClosedConversation { view, record });
             }
             _ => {}
         }

@@ -45,7 +45,7 @@ pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
-use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
+use self::conversation::{close, eviction, message, offer, participants, relax, reroute, snooze, start, transfer};
 use self::platform::{
     bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources,
 };
@@ -187,7 +187,7 @@ impl State {
         if let Some(first) = envelope
             .key
             .as_ref()
-            .map(|key| tenant.answer(key, &envelope.command))
+            .map(|key| tenant.answer(key, &envelope.command, moment.at_ms))
             .transpose()?
             .flatten()
             // Injected bug, used to verify the tests.
@@ -203,7 +203,8 @@ impl State {
         let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut told) {
             Some(receipt) => receipt,
             None => {
-                let (receipt, changes) = decide(tenant, moment, envelope, told)?;
+                let decided = decide(tenant, moment, envelope, told);
+                let (receipt, changes) = decided.map_err(|why| tenant.ask_for_restore(why, moment.at_ms))?;
                 // A timer is proposed again until it fires, so it must not be rejected.
                 if !matches!(envelope.command, Command::Fire { .. }) {
                     quotas::check(tenant, &changes)?;
@@ -470,6 +471,13 @@ fn decide(
             conversation,
             classification,
         } => reroute::reroute(d, *conversation, classification.as_ref()),
+        Command::Restore {
+            conversation,
+            record,
+            attributes,
+            features,
+            read_at_ms,
+        } => eviction::restore(d, *conversation, (record, attributes, features), *read_at_ms),
         Command::CustomerLeft { conversation } => start::customer_left(d, *conversation),
         Command::CustomerReturned { conversation } => start::customer_returned(d, *conversation),
         Command::OverrideConversation {
@@ -758,11 +766,25 @@ fn decide(
 }
 
 impl Tenant {
+    /// Replaces the rejection for a missing conversation with one that asks for a restore. The state does not know
+    /// which conversations are stored, only which are erased.
+    fn ask_for_restore(&self, why: Rejection, at_ms: Millis) -> Rejection {
+        match why {
+            Rejection::UnknownConversation(conversation) if !self.keys().is_erased(conversation) => {
+                Rejection::Evicted { conversation, at_ms }
+            }
+            other => other,
+        }
+    }
+
     /// Returns the original receipt if a command with this idempotency key was already applied.
-    fn answer(&self, key: &IdempotencyKey, command: &Command) -> Result<Option<Receipt>, Rejection> {
+    fn answer(&self, key: &IdempotencyKey, command: &Command, at_ms: Millis) -> Result<Option<Receipt>, Rejection> {
         match self.stored.windows.get(&(key.principal.clone(), key.instance)) {
             Some(window) => window.answer(key.number, || CommandFingerprint::of(command)),
-            None => Ok(None),
+            None => match self.evicted_with_window(key, at_ms) {
+                Some(conversation) => Err(Rejection::Evicted { conversation, at_ms }),
+                None => Ok(None),
+            },
         }
     }
 

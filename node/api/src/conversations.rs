@@ -335,7 +335,9 @@ impl ConversationListParams {
             (None, None, None) => Ok(None),
             (Some(queue), None, None) => Ok(Some(ConversationFilter::Queue(queue))),
             (None, Some(agent), None) => Ok(Some(ConversationFilter::Agent(agent))),
-            (None, None, Some(customer)) => Ok(Some(ConversationFilter::Customer(CustomerId(customer.clone())))),
+            (None, None, Some(customer)) => {
+                Ok(Some(ConversationFilter::RecentOfCustomer(CustomerId(customer.clone()))))
+            }
             _ => Err(Problem::bad_request(
                 "bad_parameter",
                 "specify at most one of `queue`, `agent` and `customer`",
@@ -404,7 +406,7 @@ pub async fn list(
     QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
     let filter = match (&identity.who, params.filter()?) {
-        (IdentityKind::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
+        (IdentityKind::Customer(customer), None) => ConversationFilter::RecentOfCustomer(customer.clone()),
         (IdentityKind::Customer(_), Some(_)) => {
             return Err(Problem::forbidden("customers can list only their own conversations"));
         }

@@ -131,6 +131,8 @@ pub struct ExtendBody {
 ///
 /// The customer, the assignee or a supervisor can close it.
 ///
+/// A supervisor can close a closed conversation again with a `disposition`, which only replaces the disposition.
+///
 /// # Errors
 /// Returns `wrong_state` if the conversation is already closed, and `not_permitted` if an agent who is not the assignee
 /// tries to close it. Returns `stale_epoch` if `epoch` is not the current epoch.
@@ -156,8 +158,9 @@ pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<R
 /// The conversation returns to its queue, and routing prefers the agent who last handled it.
 ///
 /// # Errors
-/// Returns `wrong_state` if the conversation is not closed, and `too_late_to_reopen` if the queue's reopening window
-/// has ended or the conversation is a phone call. Returns `not_permitted` if an agent other than the last assignee
+/// Returns `wrong_state` if the conversation is not closed, and `too_late_to_reopen` if a customer asks after the
+/// queue's reopening window or the conversation is a phone call.
+/// Returns `not_permitted` if an agent other than the last assignee
 /// tries to reopen it.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/reopen", tag = "handling", request_body = ActBody,

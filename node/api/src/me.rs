@@ -63,7 +63,7 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
         }
         (None, Some(customer)) => {
             let question = query::Conversations {
-                filter: ConversationFilter::Customer(customer.clone()),
+                filter: ConversationFilter::RecentOfCustomer(customer.clone()),
                 after: None,
                 limit: CUSTOMER_CONVERSATIONS_MAX,
             };

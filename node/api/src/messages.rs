@@ -186,7 +186,7 @@ pub struct AttributeChanges {
 /// Attributes that staff set get the prefix `staff.`, and customers can neither see nor change them.
 ///
 /// # Errors
-/// Returns `wrong_state` if the conversation is closed. Returns `forbidden` if the caller may not change the
+/// Returns `wrong_state` if a customer changes a closed conversation. Returns `forbidden` if the caller may not change the
 /// conversation, if a name starts with `token.`, or if a customer uses the `staff.` prefix.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/attributes", tag = "messages", request_body = AttributeChanges,

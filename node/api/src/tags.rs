@@ -77,9 +77,8 @@ pub(super) async fn validate_tags(
 /// Adds tags to a conversation and removes tags from it.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is neither the assignee nor a supervisor, and `wrong_state` if the conversation is
-/// closed. Returns `unknown_tag` if a tag to add is not defined or is archived, and `too_large` if the conversation
-/// would have more than 64 tags.
+/// Returns `forbidden` if the caller is neither the assignee nor a supervisor. Returns `unknown_tag` if a tag to add is
+/// not defined or is archived, and `too_large` if the conversation would have more than 64 tags.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/tags", tag = "messages", request_body = TagChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),

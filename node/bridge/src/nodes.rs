@@ -136,7 +136,7 @@ impl Nodes {
             .await;
     }
 
-    /// Uploads a call recording, retrying with backoff. Gives up after `CALL_RETENTION_MS`, because the cluster accepts
+    /// Uploads a call recording, retrying with backoff. Gives up after `CALL_RETENTION_MS`, because the cluster expects
     /// recordings for only that long after a call ends.
     pub(super) async fn upload(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<()> {
         let Ok(_room) = self.unsent.try_acquire_many(wav.len().try_into()?) else {

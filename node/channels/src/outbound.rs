@@ -494,6 +494,13 @@ impl ChannelSender {
                 .try_propose(self.tenant, Lane::Decision, &command, RECORD_TIMEOUT);
             match noted.await {
                 Ok(Ok(_)) => return,
+                // Only the engine can restore the conversation.
+                Ok(Err(routing::rejection::Rejection::Evicted { .. })) => {
+                    match self.state.backend.command(self.tenant, None, command.clone()).await {
+                        Ok(_) | Err(runtime::error::EngineError::Rejected(_)) => return,
+                        Err(_) => tokio::time::sleep(RECORD_RETRY_INTERVAL).await,
+                    }
+                }
                 Ok(Err(why)) => {
                     tracing::warn!(%conversation, seq, code = why.code(), "the command to record a delivery status was rejected");
                     return;

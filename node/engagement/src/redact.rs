@@ -10,14 +10,12 @@ use engine::service::message_text::text_and_choices;
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::store::tables::encode_view;
 use engine::{AppState, Reply};
 use protocol::access::{Action, Identity};
 use protocol::frames::Text;
 use routing::channels::TRANSCRIPT_OF;
 use routing::command::{Command, RedactedKind, Redaction, Value};
-use routing::event::{ConversationView, Entry, EntryKind, Phase};
-use routing::features::FeatureState;
+use routing::event::{ConversationView, Entry, EntryKind};
 use routing::files::ORIGINAL_EMAIL;
 use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, Seq};
@@ -160,7 +158,6 @@ fn redaction(
     let mut removed = substrings.map_or_else(|| vec![original.trim().to_owned()], <[String]>::to_vec);
     removed.retain(|part| part.len() >= COPY_MIN_BYTES);
     let attributes = attributes_without(view, &removed);
-    let archived_view = (view.phase == Phase::Closed).then(|| view_with(view, &attributes));
     Ok(Command::Redact(Box::new(Redaction {
         conversation: entry.conversation,
         seq: entry.seq,
@@ -170,7 +167,6 @@ fn redaction(
         kind,
         body: Text::plain(text.as_str()).into(),
         attributes,
-        archived_view: archived_view.filter(|new| new != view).map(|new| encode_view(&new)),
         by: identity.principal(),
     })))
 }
@@ -209,21 +205,6 @@ fn attributes_without(view: &ConversationView, removed: &[String]) -> BTreeMap<S
         (new != *old && name != TRANSCRIPT_OF).then(|| (name.clone(), new))
     });
     changed.collect()
-}
-
-/// Applies to a view the changes that the state machine makes to a conversation that is not archived.
-fn view_with(view: &ConversationView, attributes: &BTreeMap<String, String>) -> ConversationView {
-    let mut view = view.clone();
-    let changes = attributes
-        .iter()
-        .map(|(name, text)| (name.clone(), Value::Text(text.clone())));
-    std::sync::Arc::make_mut(&mut view.attributes).extend(changes);
-    let mut features = FeatureState::clone(&view.features);
-    if let Some(flow) = features.bot.as_mut().and_then(|bot| bot.flow.as_mut()) {
-        flow.state.question.clear();
-    }
-    view.features = features.into();
-    view
 }
 
 async fn delete_file(state: &AppState, identity: &Identity, file: FileId) -> Result<(), Problem> {

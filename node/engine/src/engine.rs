@@ -45,6 +45,7 @@ use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
+use crate::restore::Restorer;
 use crate::rpc::{
     LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
     REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, WAIT_FOR_FEED,
@@ -151,7 +152,8 @@ impl Engine {
     /// Proposes a command to the tenant's shard and waits until it is applied.
     ///
     /// A receipt means that the command is durable on a quorum. The tenant's redaction rules are applied first.
-    /// Repeating a command with the same `key` returns the first result.
+    /// Repeating a command with the same `key` returns the first result. An evicted conversation that the command
+    /// needs is restored first.
     ///
     /// # Errors
     /// Returns [`EngineError::Rejected`] if the command is invalid in the current state, and
@@ -179,16 +181,32 @@ impl Engine {
         let sets_masks = redaction::changes_rules(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
+        let restorer = Restorer::of(&command);
         let bytes = encoded(tenant, key, *command, version)?;
-        let reply = self.propose(shard, tenant.0 as u64, bytes, repeatable).await?;
-        let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
-            .map_err(|e| EngineError::Internal(e.to_string()))?;
+        let submit = || self.submit(tenant, shard, bytes.clone(), repeatable);
+        let mut result = submit().await;
+        if restorer.is_needed(&result) {
+            result = Box::pin(restorer.finish(self, tenant, result, submit)).await;
+        }
         if let (Ok(receipt), Some((name, began))) = (&result, traced) {
             traces::command(tenant, name, began, receipt);
         }
         if sets_masks && result.is_ok() {
             Box::pin(self.broadcast_redaction_rules(tenant)).await;
         }
+        result
+    }
+
+    async fn submit(
+        &self,
+        tenant: TenantId,
+        shard: ShardId,
+        bytes: Bytes,
+        repeatable: bool,
+    ) -> Result<Receipt, EngineError> {
+        let reply = self.propose(shard, tenant.0 as u64, bytes, repeatable).await?;
+        let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
+            .map_err(|e| EngineError::Internal(e.to_string()))?;
         result.map_err(EngineError::Rejected)
     }
 
@@ -625,7 +643,7 @@ impl Engine {
     }
 
     /// Returns a conversation from the local replica without a read barrier, so it may be stale. Returns `None` if this
-    /// node has no replica or the conversation is unknown or archived.
+    /// node has no replica or the conversation is unknown or evicted.
     pub fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
         let shard = self.metadata().shard_of(tenant);
         let shard = shard.filter(|shard| self.inner.shards.is_here(*shard))?;

@@ -35,6 +35,7 @@ pub mod query;
 pub mod redaction;
 pub mod replicas;
 pub mod reports;
+pub mod restore;
 pub mod rpc;
 pub mod secrets;
 pub mod service;

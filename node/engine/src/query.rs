@@ -18,6 +18,7 @@ mod contact_scope;
 mod contacts;
 mod conversations;
 pub mod customers;
+mod evicted;
 pub mod feedback;
 mod files;
 mod leader;
@@ -55,6 +56,7 @@ pub use crate::query::agents::*;
 pub use crate::query::contact_scope::*;
 pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
+pub use crate::query::evicted::*;
 pub use crate::query::files::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
@@ -214,6 +216,8 @@ queries! {
         Conversation: Plain -> Option<ConversationView>,
         Conversations: Plain -> Vec<ConversationView>,
         ClosedConversations: Plain -> Vec<ConversationView>,
+        StoredConversation: Plain -> Option<routing::event::ClosedConversation>,
+        SentByProvider: Plain -> Option<(ConversationId, routing::ids::Seq)>,
         Entries: Plain -> Vec<Entry>,
         ConversationKey: Plain -> Option<Seed>,
         Search: Scan -> SearchResult,

@@ -221,6 +221,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::PurgeBefore { .. }
         | Command::Redact(_)
         | Command::ReleaseHold { .. }
+        | Command::Restore { .. }
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }
         | Command::DeleteTenant

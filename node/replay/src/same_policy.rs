@@ -191,6 +191,7 @@ impl Sink for RecordedRun {
         match event {
             Event::Entry(entry) => self.entries.entry(entry.conversation).or_default().push(entry.clone()),
             Event::Archived { view, .. } => self.archived.push((**view).clone()),
+            Event::Restored { conversation, .. } => self.archived.retain(|view| view.conversation != *conversation),
             Event::Agent(item) => {
                 if let AgentItemKind::Presence { presence } = &item.kind {
                     self.presences.push((item.agent, at_ms, presence.clone()));

@@ -116,6 +116,7 @@ impl EngineError {
             Self::Rejected(why) => match why {
                 Rejection::UnknownTenant
                 | Rejection::UnknownConversation(_)
+                | Rejection::Evicted { .. }
                 | Rejection::UnknownAgent(_)
                 | Rejection::UnknownQueue(_)
                 | Rejection::UnknownCalendar(_)

@@ -309,6 +309,11 @@ pub fn channel_sent(outcome: &'static str) {
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
 
+/// Counts a closed conversation that this node brought back into memory for a command.
+pub fn conversation_restored() {
+    counter!("kaiwa_conversations_restored_total").increment(1);
+}
+
 /// Counts a virus scan: `clean`, `infected` or `unavailable`.
 pub fn file_scanned(outcome: &'static str) {
     counter!("kaiwa_files_scanned_total", "outcome" => outcome).increment(1);

@@ -12,6 +12,7 @@ mod customers;
 mod deleted_queue;
 mod erasure;
 mod escalation;
+mod eviction;
 mod feature_state;
 mod feed;
 mod lifecycle;

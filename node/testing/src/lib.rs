@@ -54,6 +54,7 @@ use engine::query::{
     self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, ReadPool, RoutingExplanation, SpareCapacity,
     WaitStatus,
 };
+use engine::restore::Restorer;
 use engine::secrets::Unsealer;
 use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use engine::service::backend::{Authenticator, Backend, BackupStream};
@@ -363,7 +364,10 @@ impl CommandExecutor for InMemoryBackend {
         if !self.directory.lock().tenants.contains_key(&tenant) {
             return Err(EngineError::UnknownTenant);
         }
-        let done = self.apply(tenant, key, command);
+        let restorer = Restorer::of(&command);
+        let submit = || std::future::ready(self.apply(tenant, key.clone(), command.clone()));
+        let first = submit().await;
+        let done = restorer.finish(self, tenant, first, submit).await;
         if self.last_command.swap(false, Ordering::Relaxed) {
             *self.fails_with.lock() = Some(EngineError::NoLeader);
         }

@@ -230,7 +230,7 @@ export class Talk {
     if (command.type === "message" && answer.type === "error") {
       this.refused.push({ conversation: command.conversation, text: command.body.text, why: detail });
       this.restore(command.body.text);
-      if (answer.code === "unknown_conversation") {
+      if (answer.code === "unknown_conversation" || answer.code === "too_late_to_reopen") {
         this.choose(null);
         this.banner(say.not_sent(detail));
       }

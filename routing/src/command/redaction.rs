@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Author;
-use crate::files::Blob;
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::keys::Slot;
 use crate::payload::{Body, Principal};
@@ -15,7 +14,7 @@ use crate::payload::{Body, Principal};
 /// The replicated state holds no transcripts, so the proposer supplies the whole replacement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redaction {
-    /// The conversation that contains the entry. It may be archived.
+    /// The conversation that contains the entry.
     pub conversation: ConversationId,
     /// The entry's sequence number.
     pub seq: Seq,
@@ -32,8 +31,6 @@ pub struct Redaction {
     pub body: Body,
     /// The new values of the text attributes that repeat the removed text.
     pub attributes: BTreeMap<String, String>,
-    /// The encoded view that replaces the stored one if the conversation is archived, or `None` if it is unchanged.
-    pub archived_view: Option<Blob>,
     /// The staff member or API key that requests the redaction.
     pub by: Principal,
 }

@@ -53,9 +53,9 @@ pub enum Timer {
         /// The conversation from which agents are excluded.
         conversation: ConversationId,
     },
-    /// Removes a closed conversation from the replicated state once it can no longer be reopened.
+    /// Evicts a closed conversation from the replicated state once it has not been needed for a while.
     Archive {
-        /// The closed conversation to archive.
+        /// The closed conversation to evict.
         conversation: ConversationId,
     },
     /// Signs out a disconnected agent who has not reconnected within the grace period.

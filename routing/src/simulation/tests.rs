@@ -126,7 +126,7 @@ fn conversations_are_served_in_arrival_order() {
     );
     assert_eq!((counts.arrivals, counts.offers), (3, 3));
     let tenant = world.tenant().expect("the tenant");
-    assert_eq!(tenant.conversations(None).count(), 0, "all are archived");
+    assert_eq!(tenant.counts().open(), 0, "all are closed");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::conversation::eviction::Residency;
 use super::draft::Changes;
 use super::platform::mentions;
 use super::report;
@@ -14,7 +15,7 @@ use super::rows::queue::Queue;
 use super::rows::tenant::Tenant;
 use crate::command::{Due, Timer};
 use crate::event::Event;
-use crate::ids::{AgentId, ConversationId, QueueId};
+use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::view::QueueRates;
 
 impl Tenant {
@@ -62,6 +63,9 @@ impl Tenant {
         }
         for (id, after) in changes.conversations {
             self.commit_conversation(id, after, &mut events, &mut view_events);
+        }
+        if let Some(residency) = changes.residency {
+            self.commit_residency(residency, changes.at_ms, &mut view_events);
         }
         for (id, after) in changes.agents {
             self.commit_agent(id, after, &mut view_events);
@@ -117,7 +121,7 @@ impl Tenant {
         if let Some(bytes) = changes.visitor_files_bytes {
             self.stored.visitor_files_bytes = bytes;
         }
-        self.update_holds(changes.hold, &events);
+        self.update_holds(changes.hold, &events, changes.at_ms);
         if let Some((add, remove)) = changes.archive {
             self.update_archive(add, &remove);
         }
@@ -201,6 +205,39 @@ impl Tenant {
             && before.is_none_or(|before| row.shows_change(before))
         {
             events.push(Event::Conversation(Box::new(row.view())));
+        }
+    }
+
+    fn commit_residency(&mut self, residency: Residency, at_ms: Millis, view_events: &mut ViewEvents) {
+        match residency {
+            Residency::Evicted {
+                conversation,
+                tombstone,
+                windows,
+            } => {
+                for key in &windows {
+                    self.stored.windows.remove(key);
+                }
+                if let Some(tombstone) = tombstone {
+                    self.stored.tombstones.insert(conversation, tombstone, at_ms);
+                }
+            }
+            Residency::Restored { row, windows } => {
+                if !windows.is_empty() && self.stored.expire_at_ms.is_none() {
+                    self.stored.expire_at_ms = Some(super::idempotency::expire_at_ms(at_ms));
+                    view_events.timers(
+                        &[],
+                        super::idempotency::expiry_timer(self.stored.expire_at_ms).as_slice(),
+                    );
+                }
+                for (key, window) in windows {
+                    self.stored.windows.put(key, Arc::new(window));
+                }
+                self.stored.tombstones.remove(row.id);
+                self.index.conversation(None, Some(&*row));
+                view_events.timers(&[], &row.timers().collect::<Vec<_>>());
+                self.stored.conversations.put(row.id, row);
+            }
         }
     }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::config::{business_hours, policy};
-use super::conversation::{escalate, resume, start, transfer_exclusion};
+use super::conversation::{escalate, eviction, resume, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
 use super::platform::outbox;
 use super::presence;
@@ -34,6 +34,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     }
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
+    eviction::schedule(d);
     policy::note_version(d);
     Ok(draft.changes)
 }

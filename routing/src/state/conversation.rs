@@ -1,4 +1,4 @@
-//! Commands that move a conversation through its lifecycle, from its start to its archival.
+//! Commands that move a conversation through its lifecycle, from its start to its eviction.
 
 pub(super) mod admission;
 pub(super) mod admission_preview;
@@ -7,6 +7,7 @@ pub(super) mod close;
 mod continuation_tests;
 pub(super) mod deferred_admission;
 pub(super) mod escalate;
+pub(super) mod eviction;
 pub(super) mod fast_path;
 pub(super) mod idle;
 pub(super) mod message;

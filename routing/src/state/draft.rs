@@ -76,6 +76,7 @@ pub(crate) struct Changes {
     /// The objects that enter and leave the catalog of the archive.
     pub(super) archive: Option<(Vec<ArchiveObject>, Vec<ObjectId>)>,
     pub(super) keys: Vec<KeyChange>,
+    pub(super) residency: Option<super::conversation::eviction::Residency>,
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,

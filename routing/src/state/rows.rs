@@ -9,3 +9,4 @@ pub(super) mod invariants;
 pub(super) mod queue;
 pub(super) mod sparse_box;
 pub(super) mod tenant;
+pub(super) mod tombstones;

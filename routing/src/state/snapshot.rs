@@ -21,6 +21,7 @@ use super::rows::agent::Agent;
 use super::rows::chunked_map::ChunkedMap;
 use super::rows::queue::Queue;
 use super::rows::tenant::TenantRows;
+use super::rows::tombstones::Tombstones;
 use crate::archive::{ArchiveObject, Catalog};
 use crate::audit::AuditChain;
 use crate::command::VERSION;
@@ -78,6 +79,7 @@ struct TenantHeader {
     holds: u64,
     archive: u64,
     conversations: u64,
+    tombstones: u64,
     agents: u64,
     streams: u64,
     windows: u64,
@@ -137,6 +139,7 @@ impl CapturedState {
                 holds: stored.holds.len() as u64,
                 archive: stored.archive.len() as u64,
                 conversations: stored.conversations.len() as u64,
+                tombstones: stored.tombstones.rows().len() as u64,
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
                 windows: stored.windows.len() as u64,
@@ -169,6 +172,7 @@ impl CapturedState {
             out.rows(&stored.streams)?;
             out.windows(&stored.windows)?;
             out.rows(&stored.conversations)?;
+            out.rows(stored.tombstones.rows())?;
             out.rows(&stored.report.rows)?;
             out.rows(&stored.report.meters)?;
             out.rows(stored.report.resolutions.rows())?;
@@ -493,6 +497,7 @@ impl FrameReader<'_> {
             streams: self.rows(header.streams)?,
             windows: self.rows_by(header.windows, Self::window)?,
             conversations: self.rows(header.conversations)?,
+            tombstones: Tombstones::of(self.rows(header.tombstones)?),
             report: Report {
                 due_ms: header.report.due_ms,
                 waited_ms: header.report.waited_ms,

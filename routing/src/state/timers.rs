@@ -2,7 +2,7 @@
 
 use super::config::calendar;
 use super::conversation::{
-    close, deferred_admission, escalate, idle, offer, participants, relax, snooze, start, transfer,
+    close, deferred_admission, escalate, eviction, idle, offer, participants, relax, snooze, start, transfer,
 };
 use super::draft::Draft;
 use super::idempotency::WindowKey;
@@ -21,7 +21,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::AbandonHold { conversation } => start::abandon(d, conversation),
         Timer::PreferenceEnd { conversation } => start::preference_end(d, conversation),
         Timer::ExclusionEnd { conversation } => start::exclusion_end(d, conversation),
-        Timer::Archive { conversation } => close::archive(d, conversation),
+        Timer::Archive { conversation } => eviction::evict(d, conversation),
         Timer::LeaseEnd { agent } => presence::lease_end(d, agent),
         Timer::ExpireIdempotency => expire_windows(d),
         Timer::Relaxation { conversation, step } => relax::relax(d, conversation, step),

@@ -80,6 +80,15 @@ pub(crate) fn editable(row: &Conversation) -> Result<(), Rejection> {
     }
 }
 
+/// Checks that the conversation's tags and attributes can be changed. Once it is closed, its customer no longer can.
+pub(crate) fn classifiable(d: &Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    match d.by() {
+        Some(Principal::Customer(_)) => editable(row),
+        _ => Ok(()),
+    }
+}
+
 /// Checks that a size or a count does not exceed `max`. `what` names the value in the rejection.
 pub(crate) fn at_most(what: &str, is: usize, max: usize) -> Result<(), Rejection> {
     within(what, is as u64, max as u64)

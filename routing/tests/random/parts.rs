@@ -235,7 +235,6 @@ fn platform() -> impl Strategy<Value = Command> {
                 kind: routing::command::RedactedKind::Note(routing::command::Principal::Agent(agent)),
                 body,
                 attributes: Default::default(),
-                archived_view: None,
                 by: by(),
             }))
         }),

@@ -19,15 +19,16 @@
 //! Any state machine command accepts an idempotency key, `key=PRINCIPAL/INSTANCE/NUMBER`. Examples are
 //! `customer@bob/1/7`, `mia/1/7` and `admin@root/1/7`.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command as Line, Context};
 use routing::audit::AuditVerifier;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, WaitEstimate};
-use routing::event::{Event, Receipt, TenantEvent};
+use routing::event::{ClosedConversation, Event, Receipt, TenantEvent};
 use routing::explanation;
-use routing::ids::{AgentId, CustomerId, Millis, QueueId, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants::{self, History};
 use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
@@ -94,6 +95,8 @@ pub(super) struct Runner {
     audit: AuditVerifier,
     /// The audit records that `show audit` has not printed yet.
     noted: Vec<String>,
+    /// The evicted conversations, which are restored on demand as a node would.
+    stored: BTreeMap<ConversationId, ClosedConversation>,
 }
 
 impl Runner {
@@ -112,6 +115,7 @@ impl Runner {
             fixed_estimates: false,
             audit: AuditVerifier::default(),
             noted: Vec::new(),
+            stored: BTreeMap::new(),
         }
     }
 
@@ -165,6 +169,11 @@ impl Runner {
                 continue;
             }
             self.history.observe(event)?;
+            if let Event::Archived { view, record, .. } = event {
+                let (view, record) = ((**view).clone(), record.clone());
+                self.stored
+                    .insert(view.conversation, ClosedConversation { view, record });
+            }
             if let Some(queue_manager) = &mut self.queue_manager {
                 queue_manager.observe(self.index, event);
             }
@@ -226,7 +235,14 @@ impl Runner {
                 .ok_or_else(|| format!("unknown command `{}`", line.name))?
         };
         words.end()?;
-        match self.apply(key, command, out)? {
+        let mut result = self.apply(key.clone(), command.clone(), out)?;
+        while let Err(Rejection::Evicted { conversation, at_ms }) = result
+            && let Some(closed) = self.stored.remove(&conversation)
+        {
+            self.apply(None, closed.into_restore(at_ms), out)??;
+            result = self.apply(key.clone(), command.clone(), out)?;
+        }
+        match result {
             Err(rejection) => writeln!(out, "{}", self.refusal(&rejection))?,
             Ok(receipt) if receipt.repeated => {
                 let at = trace::time(receipt.at_ms);

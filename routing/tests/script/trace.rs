@@ -483,7 +483,8 @@ impl Names {
                 let (c, q, a) = (self.c(*conversation), self.q(*queue), self.a(*agent));
                 format!("handled {c} of {q} by {a} in {}", time(*handled_ms))
             }
-            Event::Archived { conversation, .. } => format!("archived {}", self.c(*conversation)),
+            Event::Archived { conversation, .. } => format!("evicted {}", self.c(*conversation)),
+            Event::Restored { conversation, .. } => format!("restored {}", self.c(*conversation)),
             Event::Routing(settings) => format!("routing {:?} batch={}", settings.cross_queue, settings.batch_max),
             Event::Rates(rates) => format!(
                 "rates of {}: handle={} patience={} handled={} within={}/{}",

@@ -21,7 +21,7 @@ impl Conversation {
     }
 }
 
-/// Returns a page of the conversations that are not archived, ordered by ID.
+/// Returns a page of the conversations that are in memory, ordered by ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Conversations {
     /// The conversations to include.
@@ -37,8 +37,10 @@ pub struct Conversations {
 pub enum ConversationFilter {
     /// All conversations.
     All,
-    /// A customer's conversations.
+    /// A customer's conversations that are in memory, which include all open ones.
     Customer(CustomerId),
+    /// A customer's open and recently closed conversations, including evicted ones.
+    RecentOfCustomer(CustomerId),
     /// The conversations that an agent is involved in, for example as assignee, offer recipient or participant.
     Agent(AgentId),
     /// The conversations in a queue that are waiting for an agent or are being offered to one.
@@ -49,13 +51,26 @@ impl Conversations {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationView>, EngineError> {
         let (after, limit) = (self.after, self.limit.clamp(1, PAGE_MAX));
         let later = |id: &ConversationId| after.is_none_or(|after| *id > after);
+        if let ConversationFilter::RecentOfCustomer(customer) = &self.filter {
+            let at_ms = replica.state.read().at_ms();
+            let mut ids = replica.with_tenant(|tenant| {
+                let mut ids = tenant.recently_evicted(customer, at_ms);
+                ids.extend(tenant.conversations_of_customer(customer));
+                ids
+            })?;
+            ids.sort_unstable();
+            let views = ids.into_iter().filter(later);
+            return page_read(views.filter_map(|id| replica.conversation(id).transpose()), limit);
+        }
         replica.with_tenant(|tenant| {
             let views = |ids: &mut dyn Iterator<Item = ConversationId>| -> Vec<ConversationView> {
                 page_of(ids.filter(later).filter_map(|id| tenant.conversation(id)), limit)
             };
             match &self.filter {
                 ConversationFilter::All => page_of(tenant.conversations(after), limit),
-                ConversationFilter::Customer(customer) => views(&mut tenant.conversations_of_customer(customer)),
+                ConversationFilter::Customer(customer) | ConversationFilter::RecentOfCustomer(customer) => {
+                    views(&mut tenant.conversations_of_customer(customer))
+                }
                 ConversationFilter::Agent(agent) => views(&mut tenant.conversations_of_agent(*agent)),
                 ConversationFilter::Queue(queue) => {
                     let waits = |view: &ConversationView| matches!(view.phase, Phase::Waiting | Phase::Offered);

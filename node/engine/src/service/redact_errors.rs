@@ -166,6 +166,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::Redact(_)
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. }
+        | Command::Restore { .. }
         | Command::InitializeKeys { .. }
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }

@@ -178,19 +178,9 @@ impl RowWriter<'_> {
             let tenant = *tenant;
             match event {
                 Event::Entry(entry) => self.entry(tenant, entry),
-                Event::Redacted {
-                    entry,
-                    slot,
-                    archived_view,
-                } => {
+                Event::Redacted { entry, slot } => {
                     let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
                     self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
-                    let view = archived_view.as_ref();
-                    let view =
-                        view.and_then(|view| codec::decode::<ConversationView>(&view.0, ROW_VALUE_MAX_BYTES).ok());
-                    if let Some(view) = view.filter(|view| view.conversation == entry.conversation) {
-                        self.closed(tenant, &view);
-                    }
                 }
                 Event::Derived { source, conversation } => {
                     let key = child_key(tenant, *source, conversation.0);
@@ -203,9 +193,17 @@ impl RowWriter<'_> {
                         None,
                     );
                 }
-                // The archived view is final. It includes changes that emit no view, such as a note after closing.
-                Event::Archived { view, .. } => self.closed(tenant, view),
-                Event::Conversation(view) if view.phase == Phase::Closed => self.closed(tenant, view),
+                // This includes changes that emit no view, such as a note after closing.
+                Event::Archived { view, record, .. } => {
+                    let (view, record) = (ConversationView::clone(view), record.clone());
+                    self.closed(tenant, &ClosedConversation { view, record });
+                }
+                Event::Conversation(view) if view.phase == Phase::Closed => {
+                    // A later command of the same log entry may have reopened or evicted it.
+                    if let Some(closed) = self.state.tenant(tenant).and_then(|of| of.closed(view.conversation)) {
+                        self.closed(tenant, &closed);
+                    }
+                }
                 Event::Erased { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
                 Event::Agent(AgentItem {
                     agent,
@@ -274,20 +272,10 @@ impl RowWriter<'_> {
         }
     }
 
-    fn closed(&mut self, tenant: TenantId, view: &ConversationView) {
-        let place = KeyPath::conversation(view.conversation);
-        let in_memory = self.state.tenant(tenant).and_then(|of| of.closed(view.conversation));
-        let mut closed = in_memory.unwrap_or_else(|| ClosedConversation {
-            view: view.clone(),
-            record: routing::files::Blob(Vec::new().into()),
-        });
-        let mut sealed = self.encrypt(tenant, place, &closed);
-        if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
-            // Drop the agent selectors, the only large field that a closed conversation no longer needs.
-            closed.view.selectors.clear();
-            sealed = self.encrypt(tenant, place, &closed);
-        }
-        self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
+    fn closed(&mut self, tenant: TenantId, closed: &ClosedConversation) {
+        let id = closed.view.conversation;
+        let sealed = self.encrypt(tenant, KeyPath::conversation(id), closed);
+        self.put(CLOSED, conversation_key(tenant, id), sealed);
     }
 
     /// Writes contact updates and the index of each customer's conversations.

@@ -372,11 +372,6 @@ pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
     codec::decode(value, ROW_VALUE_MAX_BYTES).map_err(io::Error::other)
 }
 
-/// Encodes a conversation's view for [`routing::command::Redaction::archived_view`].
-pub fn encode_view(view: &routing::event::ConversationView) -> routing::files::Blob {
-    routing::files::Blob(codec::encode(view)[..].into())
-}
-
 /// A reference to a file, with the IDs that determine its storage and encryption keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileRef {

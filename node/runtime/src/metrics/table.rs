@@ -168,6 +168,10 @@ pub const METRICS: &[Metric] = &[
         "Outbound channel messages, by outcome: accepted, rejected, retried, unknown (possibly sent).",
     ),
     counter(
+        "kaiwa_conversations_restored_total",
+        "Closed conversations that were read from storage and brought back into memory for a command.",
+    ),
+    counter(
         "kaiwa_files_scanned_total",
         "Virus scans by clamd, by outcome: clean, infected, unavailable.",
     ),

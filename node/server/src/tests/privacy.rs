@@ -113,11 +113,7 @@ async fn redaction_removes_the_text_from_open_and_archived_conversations() {
         );
         let seen = rig.get(&format!("{path}/entries"), &customer("ann")).await.ok();
         let notice = &seen["entries"].as_array().unwrap().last().unwrap()["content"];
-        assert_eq!(
-            notice["kind"] == "redacted" && notice["of"] == seq,
-            !is_archived,
-            "{seen}"
-        );
+        assert!(notice["kind"] == "redacted" && notice["of"] == seq, "{seen}");
 
         redact(&rig, &path, seq, json!({})).await.ok();
         let all = everything(&rig, &path).await;

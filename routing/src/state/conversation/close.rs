@@ -1,4 +1,4 @@
-//! Closing a conversation, wrap-up, reopening and archiving.
+//! Closing a conversation, wrap-up and reopening.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::settings::WrapUp;
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
-use crate::state::platform::{outbox, upload_limits};
+use crate::state::platform::upload_limits;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
 
@@ -27,6 +27,12 @@ pub(crate) fn close(
         .map(|text| validate::name("disposition", text))
         .transpose()?;
     let row = d.conversation(id)?;
+    if let (Stage::Closed { .. }, Author::Supervisor(principal), Some(_)) = (row.stage, by, disposition) {
+        // Closing it again only corrects the disposition.
+        validate::staff(d, principal)?;
+        note_disposition(d, id, disposition)?;
+        return Ok(d.receipt_for(id));
+    }
     if !row.open() {
         return Err(validate::wrong_state(row, "open"));
     }
@@ -193,23 +199,9 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     }
 }
 
-/// Moves a conversation to the closed stage, from which it can be reopened until `until_ms`, and schedules its
-/// archival.
-///
-/// Archival is delayed for conversations on external channels, because delivery retries need the customer's address and
-/// redelivered messages must be deduplicated. It is also delayed for calls, whose recordings arrive later.
+/// Moves a conversation to the closed stage, from which its customer can reopen it until `until_ms`.
 fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
-    let recorded_until_ms = match d.conversation(id)?.is_call() {
-        true => d.at_ms.saturating_add(limits::CALL_RETENTION_MS),
-        false => 0,
-    };
-    let row = d.enter(id, Stage::Closed { until_ms })?;
-    let leaves_ms = match row.delivery().last_message_ms {
-        0 => until_ms,
-        told_ms => until_ms.max(told_ms.saturating_add(crate::limits::REACHABLE_FOR_MS)),
-    };
-    row.set_alarm(Alarm::Archive, leaves_ms.max(recorded_until_ms));
-    Ok(())
+    d.enter(id, Stage::Closed { until_ms }).map(drop)
 }
 
 /// Closes a conversation without wrap-up. It can be reopened for `kept_ms` milliseconds.
@@ -398,7 +390,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     if let Some(until_ms) = row.service.ended_at_ms.filter(|_| row.is_call()) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
-    if d.at_ms > until_ms {
+    // The window decides when a customer starts over. Staff can reopen a conversation of any age.
+    if d.at_ms > until_ms && matches!(by, Author::Customer | Author::System) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     let Some(queue) = row.queue else {
@@ -467,24 +460,21 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     })
 }
 
-/// Removes a closed conversation from the state when its archive timer fires.
-pub(crate) fn archive(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
-    d.must_be_alarm_due(id, None, Alarm::Archive)?;
-    outbox::expire_all(d, id)?;
-    leave(d, id)?;
-    Ok(d.receipt_for(id))
-}
-
+/// Removes a closed conversation from the state at once, without leaving a tombstone.
 pub(crate) fn leave(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    let view = Box::new(d.conversation(id)?.view());
-    d.emit(Event::Archived { conversation: id, view });
+    let closed = d.conversation(id)?.to_closed(Vec::new());
+    d.emit(Event::Archived {
+        conversation: id,
+        view: Box::new(closed.view),
+        record: closed.record,
+    });
     d.remove_conversation(id);
     Ok(())
 }
 
 /// Records the customer's satisfaction (CSAT) rating for the conversation's last agent.
 ///
-/// A conversation can be rated once, from its first assignment until it is archived. A reopened conversation can be
+/// A conversation can be rated once, at any time after its first assignment. A reopened conversation can be
 /// rated again after its next assignment.
 pub(crate) fn rate(
     d: &mut Draft<'_>,

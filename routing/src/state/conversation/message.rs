@@ -212,7 +212,7 @@ pub(crate) fn attributes(
     id: ConversationId,
     changes: &BTreeMap<String, Option<Value>>,
 ) -> Result<Receipt, Rejection> {
-    validate::editable(d.conversation(id)?)?;
+    validate::classifiable(d, id)?;
     update_attributes(d, id, changes, AttributeSource::Client)?;
     Ok(d.receipt_for(id))
 }

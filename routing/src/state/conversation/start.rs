@@ -40,7 +40,7 @@ pub(crate) struct NewConversation<'a> {
 }
 
 pub(crate) fn validate_new_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
-    if d.conversation(who.id).is_ok() {
+    if d.conversation(who.id).is_ok() || d.stored().tombstones.rows().contains(&who.id) {
         return Err(Rejection::AlreadyExists {
             what: format!("conversation {}", who.id),
         });

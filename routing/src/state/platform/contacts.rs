@@ -9,6 +9,7 @@ use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::state::conversation::eviction;
 use crate::state::draft::Draft;
 use crate::state::validate;
 
@@ -47,6 +48,7 @@ pub(crate) fn update(
 pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &CustomerId) -> Result<Receipt, Rejection> {
     validate::customer(customer)?;
     others(customer, visitor)?;
+    eviction::require(d, d.base().recently_evicted(visitor, d.at_ms).pop())?;
     let begun: Vec<_> = d.base().conversations_of_customer(visitor).collect();
     let known = Arc::new(customer.clone());
     for id in begun {

@@ -61,6 +61,7 @@ pub(crate) fn erase_listed(
             return Err(Rejection::LegalHold);
         }
         all.extend(d.base().conversations_of_customer(customer));
+        all.extend(d.base().tombstones_of(customer, d.at_ms).into_iter().map(|(id, _)| id));
     }
     all.iter().try_for_each(|id| holds::must_not_be_held(d, *id))?;
     files::cancel_all(d, |upload| {
@@ -91,7 +92,7 @@ pub(crate) fn erase_listed(
 }
 
 /// Permanently erases conversations that fall under the retention rule `rule` and started before `before_ms`.
-/// Conversations that are open or can still be reopened are erased later, when they are archived. Held conversations
+/// Conversations that are open or can still be reopened are erased by a later purge. Held conversations
 /// are erased by the first purge after their release.
 pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
@@ -101,6 +102,9 @@ pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: M
     let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
     let ids = d.stored().conversations.iter().map(|(id, _)| *id);
     let older = ids.take_while(|id| began_ms(id) < before_ms);
+    let evicted = d.stored().tombstones.rows().iter().map(|(id, _)| *id);
+    let evicted = evicted.take_while(|id| began_ms(id) < before_ms);
+    let older = older.chain(evicted.filter(|id| d.base().is_recently_evicted(*id, d.at_ms)));
     let held = d.base().holds().values().flat_map(|hold| &hold.conversations);
     let is_expired = |id: &ConversationId| RuleNumber::of(*id) == rule && began_ms(id) < before_ms;
     let still: BTreeSet<_> = older.chain(held.copied()).filter(is_expired).collect();
@@ -135,6 +139,7 @@ impl TenantRows {
             KeyChange::Begin(seed) => *keys = Keys::of(seed),
             KeyChange::Conversation(id) => {
                 keys.erase_conversation(id);
+                self.tombstones.remove(id);
                 if self.mentions.values().flatten().any(|one| one.conversation == id) {
                     Arc::make_mut(&mut self.mentions).retain(|_, mentions| {
                         mentions.retain(|one| one.conversation != id);

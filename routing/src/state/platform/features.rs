@@ -45,7 +45,7 @@ pub(crate) fn change_tags(
     add: &BTreeSet<String>,
     remove: &BTreeSet<String>,
 ) -> Result<Receipt, Rejection> {
-    validate::editable(d.conversation(id)?)?;
+    validate::classifiable(d, id)?;
     update(d, id, |state| {
         state.tags.retain(|tag| !remove.contains(tag));
         state.tags.extend(add.iter().cloned());

@@ -7,7 +7,7 @@ use crate::command::Principal;
 use crate::contacts::ContactUpdate;
 use crate::event::{Event, Receipt};
 use crate::holds::{Hold, HoldTarget};
-use crate::ids::{ConversationId, CustomerId};
+use crate::ids::{ConversationId, CustomerId, Millis};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -56,6 +56,9 @@ pub(crate) fn place(
     reason.clone_into(&mut hold.reason);
     hold.customers.extend(customers.iter().cloned());
     hold.conversations.extend(conversations);
+    for customer in &hold.customers {
+        hold.conversations.extend(d.base().recently_evicted(customer, d.at_ms));
+    }
     d.changes.hold = Some((target.clone(), Some(hold)));
     Ok(d.receipt())
 }
@@ -97,7 +100,7 @@ impl Tenant {
 
     /// Applies a command's change to a hold, if it made one. Then extends the holds on contacts to the conversations
     /// that `events` remove from the state, and to the customer IDs that they merge.
-    pub(crate) fn update_holds(&mut self, change: Option<(HoldTarget, Option<Hold>)>, events: &[Event]) {
+    pub(crate) fn update_holds(&mut self, change: Option<(HoldTarget, Option<Hold>)>, events: &[Event], at_ms: Millis) {
         match change {
             Some((target, Some(hold))) => _ = Arc::make_mut(&mut self.stored.holds).insert(target, hold),
             Some((target, None)) => _ = Arc::make_mut(&mut self.stored.holds).remove(&target),
@@ -108,13 +111,17 @@ impl Tenant {
         }
         for event in events {
             match event {
-                Event::Archived { conversation, view } => {
+                Event::Archived { conversation, view, .. } => {
                     self.extend_holds_of(&view.customer, |hold| _ = hold.conversations.insert(*conversation));
                 }
                 Event::Customer(record) => {
                     if let ContactUpdate::Merge { other, merged: true } = &record.update {
                         for (held, added) in [(&record.customer, other), (other, &record.customer)] {
-                            self.extend_holds_of(held, |hold| _ = hold.customers.insert(added.clone()));
+                            let evicted = self.recently_evicted(added, at_ms);
+                            self.extend_holds_of(held, |hold| {
+                                hold.customers.insert(added.clone());
+                                hold.conversations.extend(&evicted);
+                            });
                         }
                     }
                 }

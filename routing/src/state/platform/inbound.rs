@@ -16,7 +16,7 @@ use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
-use crate::state::conversation::{close, message};
+use crate::state::conversation::{close, eviction, message};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
@@ -44,6 +44,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     validate::length("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
     let reply_to = came.claim.and_then(|claim| claim.reply_to.as_deref());
     validate::length("address", reply_to.map_or(0, str::len), limits::ADDRESS_MAX_BYTES)?;
+    eviction::require_message(d, who.customer, came.provider)?;
+    eviction::require(d, came.thread.filter(|id| d.base().is_recently_evicted(*id, d.at_ms)))?;
     let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {
@@ -102,9 +104,14 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         let row = d.conversation(**id);
         row.is_ok_and(|row| row.open() && *row.channel == *who.channel)
     };
+    let thread = thread.filter(continues_recent);
+    let last = theirs.iter().rev().find(is_last).copied();
+    if thread.is_none() && came.continues_recent {
+        let evicted = last_evicted(d, &who, answered.as_ref(), is_verified);
+        eviction::require(d, evicted.filter(|id| Some(*id) > last))?;
+    }
     let place = thread
-        .filter(continues_recent)
-        .or_else(|| theirs.iter().rev().find(is_last).copied())
+        .or(last)
         // If the customer is at the conversation limit, append to an open conversation instead of rejecting the
         // message.
         .or_else(|| {
@@ -166,6 +173,26 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     });
     record_inbound(d, id, came, (customer, Author::Customer), receipt.seq, by_program)?;
     Ok(receipt)
+}
+
+/// Returns the customer's newest evicted conversation that their message may reopen. `answered` is the ID of somebody
+/// else's conversation that the message replies to.
+fn last_evicted(
+    d: &Draft<'_>,
+    who: &NewConversation<'_>,
+    answered: Option<&Value>,
+    is_verified: bool,
+) -> Option<ConversationId> {
+    let topic = eviction::topic(who.channel, answered.or(who.attributes.get(SUBJECT)));
+    let mut theirs = d.base().tombstones_of(who.customer, d.at_ms).into_iter();
+    let found = theirs.rfind(|(_, tombstone)| {
+        let is_about_it = match answered {
+            Some(_) => tombstone.in_reply_to == topic,
+            None => is_verified && tombstone.subject == topic,
+        };
+        is_about_it && d.at_ms <= tombstone.reopen_until_ms
+    });
+    found.map(|(id, _)| id)
 }
 
 /// Records the provider's message ID for deduplication, and who sent the message `seq`. Marks the message as an
@@ -281,6 +308,7 @@ pub(crate) fn update_delivery_status(
     match (find(d, sent), sent) {
         (Some((id, seq)), _) => apply_delivery_status(d, id, seq, status),
         (None, SentMessage::ByProviderId { customer, id }) => {
+            eviction::require_message(d, customer, *id)?;
             let theirs = d.base().conversations_of_customer(customer);
             let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
             let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
@@ -289,7 +317,11 @@ pub(crate) fn update_delivery_status(
                 .update_delivery(|delivery| push_bounded(&mut delivery.early, early));
             Ok(d.receipt_for(last))
         }
-        (None, SentMessage::Entry { .. }) => Err(Rejection::NothingOutstanding),
+        (None, SentMessage::Entry { conversation, .. }) => {
+            let may_be_stored = d.conversation(*conversation).is_err() && !d.base().keys().is_erased(*conversation);
+            eviction::require(d, may_be_stored.then_some(*conversation))?;
+            Err(Rejection::NothingOutstanding)
+        }
     }
 }
 
@@ -317,6 +349,7 @@ fn apply_delivery_status(
             d.conversation_mut(id)?
                 .update_delivery(|delivery| push_bounded(&mut delivery.sent, (*known, seq)));
             let customer = d.conversation(id)?.customer.clone();
+            eviction::require_message(d, &customer, *known)?;
             let is_told = |one: &ConversationId| {
                 let row = d.conversation(*one);
                 row.is_ok_and(|row| row.delivery().early.iter().any(|(id, _)| id == known))
@@ -371,7 +404,7 @@ impl crate::state::Tenant {
     /// Returns the channel address from which a conversation's customer last wrote.
     ///
     /// Returns `None` if the customer uses a direct connection, such as web chat, or the conversation is unknown or
-    /// archived.
+    /// evicted.
     pub fn reach(&self, conversation: ConversationId) -> Option<&ChannelAddress> {
         self.stored.conversations.get(&conversation)?.delivery().reach.as_ref()
     }

@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::draft::Draft;
-use crate::state::rows::conversation::{Alarm, Stage};
+use crate::state::rows::conversation::Stage;
 use crate::state::validate;
 
 /// The message that starts an outbound conversation, with its destination and sending rate limit.
@@ -51,7 +51,6 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     row.queue = Some(said.queue);
     row.stage = Stage::Closed { until_ms };
     row.service.ended_at_ms = Some(at_ms);
-    row.set_alarm(Alarm::Archive, until_ms);
     row.update_delivery(|delivery| delivery.reach = Some(said.to.clone()));
     d.put_conversation(row);
     d.emit(Event::Started {

@@ -133,11 +133,6 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, R
     Ok(d.receipt_for(id))
 }
 
-/// Marks all of a conversation's unsent messages as undelivered before it is archived.
-pub(crate) fn expire_all(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    fail_unsent(d, id, |_| true, DELIVERY_TIMED_OUT)
-}
-
 const DELIVERY_TIMED_OUT: &str =
     "it could not be sent in time: the channel account was paused or its provider was unavailable";
 

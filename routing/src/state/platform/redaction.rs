@@ -18,9 +18,9 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     if keys.is_erased(id) {
         return Err(Rejection::UnknownConversation(id));
     }
+    let last_seq = d.conversation(id)?.last_seq;
     holds::must_not_be_held(d, id)?;
-    let last_seq = d.base().last_seq(id);
-    if seq == 0 || last_seq.is_some_and(|last| seq > last) {
+    if seq == 0 || seq > last_seq {
         return Err(validate::invalid("seq", "the conversation has no such entry"));
     }
     let current = keys.replacement(id, seq);
@@ -38,16 +38,13 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
         RedactedKind::Note(by) => EntryKind::Note { by, body },
         RedactedKind::Whisper(agent) => EntryKind::Whisper { agent, body },
     };
-    let is_archived = last_seq.is_none();
-    if !is_archived {
-        remove_copies(d, id, request)?;
-        let notice = EntryKind::Redacted {
-            of: seq,
-            for_customer: kind.for_customer(),
-            replacement: request.body.clone(),
-        };
-        d.entry(id, notice)?;
-    }
+    remove_copies(d, id, request)?;
+    let notice = EntryKind::Redacted {
+        of: seq,
+        for_customer: kind.for_customer(),
+        replacement: request.body.clone(),
+    };
+    d.entry(id, notice)?;
     erasure::change(d, KeyChange::Entry(id, seq, slot));
     d.emit(Event::Redacted {
         entry: Box::new(Entry {
@@ -58,7 +55,6 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
             kind,
         }),
         slot,
-        archived_view: request.archived_view.clone().filter(|_| is_archived),
     });
     Ok(d.receipt_for(id))
 }

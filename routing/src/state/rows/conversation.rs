@@ -2,12 +2,12 @@
 //! is kept here.
 
 mod parts;
+pub(crate) mod record;
 mod tracking;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bincode::Options;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
@@ -17,9 +17,8 @@ use self::tracking::Tracking;
 use super::interned::Interned;
 use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
-use crate::event::{ClosedConversation, ConversationView, Entry, EntryKind, Phase};
+use crate::event::{ConversationView, Entry, EntryKind, Phase};
 use crate::features::Features;
-use crate::files::Blob;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use crate::state::report::Leg;
 use crate::view::Demand;
@@ -451,15 +450,6 @@ impl Conversation {
             ended_at_ms: self.service.ended_at_ms,
             outcome: self.service.outcome,
             served_ms: self.service.served_ms,
-        }
-    }
-
-    /// Returns the form in which the conversation is stored once it is closed.
-    pub(crate) fn to_closed(&self) -> ClosedConversation {
-        let record = bincode::options().serialize(self);
-        ClosedConversation {
-            view: self.view(),
-            record: Blob(record.expect("writing to a vector cannot fail").into()),
         }
     }
 

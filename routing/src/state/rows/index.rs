@@ -25,7 +25,7 @@ pub struct PhaseCounts {
     pub paused: u32,
     /// The number of conversations that have ended and whose agent is still in wrap-up.
     pub wrap_up: u32,
-    /// The number of conversations that are closed but not yet archived.
+    /// The number of conversations that are closed but still in memory.
     pub closed: u32,
     /// The number of conversations that are snoozed or scheduled to enter a queue later.
     pub scheduled: u32,

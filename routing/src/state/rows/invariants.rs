@@ -26,6 +26,9 @@ impl Tenant {
                 holds('H', *id == row.id, || {
                     format!("{id} is the key of a row with the ID {}", row.id)
                 })?;
+                holds('H', !self.stored.tombstones.rows().contains(id), || {
+                    format!("{id} is in memory but has a tombstone")
+                })?;
                 self.check_owner(row)?;
                 self.check_participants(row)?;
                 check_alarms(row)?;
@@ -332,10 +335,9 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     match row.stage {
         Stage::Offered { deadline_ms, .. } => needs(Alarm::OfferDeadline, Some(deadline_ms))?,
         Stage::WrapUp { deadline_ms, .. } => needs(Alarm::WrapUpEnd, Some(deadline_ms))?,
-        Stage::Closed { until_ms } if row.delivery().last_message_ms > 0 || row.is_call() => {
-            needs(Alarm::Archive, row.alarm(Alarm::Archive).max(Some(until_ms)))?;
-        }
-        Stage::Closed { until_ms } => needs(Alarm::Archive, Some(until_ms))?,
+        Stage::Closed { .. } => holds('I', row.alarm(Alarm::Archive).is_some(), || {
+            format!("{id} is closed but is never evicted")
+        })?,
         Stage::Scheduled => {
             let due = row.alarm(Alarm::Scheduled).is_some() || row.queueing().pending_queue.is_some();
             let until = row.extras.as_ref().is_some_and(|extras| extras.schedule.is_some());

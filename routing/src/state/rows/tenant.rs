@@ -8,6 +8,7 @@ use super::chunked_map::ChunkedMap;
 use super::conversation::{Conversation, Stage};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
+use super::tombstones::Tombstones;
 use crate::archive::Catalog;
 use crate::audit::AuditChain;
 use crate::command::Principal;
@@ -44,6 +45,7 @@ pub(crate) struct CalendarRow {
 pub(crate) struct TenantRows {
     pub name: Arc<str>,
     pub conversations: ChunkedMap<ConversationId, Conversation>,
+    pub tombstones: Tombstones,
     pub agents: ChunkedMap<AgentId, Agent>,
     pub streams: ChunkedMap<AgentId, AgentStream>,
     pub windows: ChunkedMap<WindowKey, Window>,
@@ -216,7 +218,7 @@ impl Tenant {
         }
     }
 
-    /// Returns a conversation, or `None` if it is unknown or archived.
+    /// Returns a conversation, or `None` if it is unknown or evicted.
     pub fn conversation(&self, id: ConversationId) -> Option<ConversationView> {
         self.stored.conversations.get(&id).map(|row| row.view())
     }
@@ -224,23 +226,23 @@ impl Tenant {
     /// Returns the stored form of a conversation, or `None` unless it is closed and in memory.
     pub fn closed(&self, id: ConversationId) -> Option<ClosedConversation> {
         let row = self.stored.conversations.get(&id)?;
-        matches!(row.stage, Stage::Closed { .. }).then(|| row.to_closed())
+        matches!(row.stage, Stage::Closed { .. }).then(|| row.to_closed(Vec::new()))
     }
 
     /// Returns the sequence number of a conversation's last transcript entry, or `None` if the conversation is unknown
-    /// or archived.
+    /// or evicted.
     pub fn last_seq(&self, id: ConversationId) -> Option<Seq> {
         self.stored.conversations.get(&id).map(|row| row.last_seq)
     }
 
-    /// Returns the unarchived conversations in ascending order of ID, starting after `after` if it is given.
+    /// Returns the in-memory conversations in ascending order of ID, starting after `after` if it is given.
     pub fn conversations(&self, after: Option<ConversationId>) -> impl Iterator<Item = ConversationView> {
         let rows = &self.stored.conversations;
         let after = after.unwrap_or(ConversationId(0));
         rows.iter_after(after).map(|(_, row)| row.view())
     }
 
-    /// Returns the IDs of a customer's unarchived conversations, in ascending order.
+    /// Returns the IDs of a customer's in-memory conversations, in ascending order.
     pub fn conversations_of_customer(&self, customer: &CustomerId) -> impl Iterator<Item = ConversationId> {
         let customer = Arc::new(customer.clone());
         let range = (customer.clone(), ConversationId(0))..=(customer, ConversationId(u128::MAX));
@@ -400,7 +402,7 @@ impl Tenant {
         Some(since_ms)
     }
 
-    /// Returns the number of the tenant's unarchived conversations in each phase.
+    /// Returns the number of the tenant's in-memory conversations in each phase.
     pub fn counts(&self) -> PhaseCounts {
         self.index.counts
     }

@@ -1,0 +1,110 @@
+//! Tests that closed conversations keep working after they have left memory.
+
+use std::sync::atomic::Ordering;
+
+use engine::executor::CommandExecutor;
+use routing::command::{Author, Body, Command, IdempotencyKey, Principal, Timer};
+use routing::ids::{ConversationId, CustomerId};
+use routing::limits::EVICT_AFTER_MS;
+use routing::rejection::Rejection;
+use runtime::error::EngineError;
+use serde_json::json;
+use testing::{OWN_TENANT, TestNode, customer, supervisor};
+
+const YEAR_MS: u64 = 365 * 86_400_000;
+
+fn is_in_memory(rig: &TestNode, id: ConversationId) -> bool {
+    let state = rig.node.state.read();
+    state.tenant(OWN_TENANT).unwrap().conversation(id).is_some()
+}
+
+async fn close(rig: &TestNode, id: ConversationId) {
+    let path = format!("/v1/conversations/{id}/close");
+    rig.post(&path, &customer("ann"), json!({})).await.ok();
+}
+
+fn evict_after(rig: &TestNode, conversation: ConversationId, after_ms: u64) {
+    rig.node.began_ms.fetch_add(after_ms, Ordering::Relaxed);
+    let timer = Timer::Archive { conversation };
+    rig.run(OWN_TENANT, Command::Fire { timer });
+    assert!(!is_in_memory(rig, conversation));
+}
+
+#[tokio::test]
+async fn customer_lists_retries_and_reopens_after_eviction() {
+    let rig = crate::tests::rig().await;
+    let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    let send = |number| {
+        let key = IdempotencyKey {
+            principal: Principal::Customer(CustomerId("ann".to_owned())),
+            instance: 7,
+            number,
+        };
+        let message = Command::PostMessage {
+            conversation: id,
+            author: Author::Customer,
+            body: Body {
+                media_type: "text/plain".to_owned(),
+                text: "hello".to_owned(),
+            },
+        };
+        CommandExecutor::command(&*rig.node, OWN_TENANT, Some(key), message)
+    };
+    let first = send(1).await.unwrap();
+    close(&rig, id).await;
+    evict_after(&rig, id, EVICT_AFTER_MS);
+
+    let me = rig.get("/v1/me", &customer("ann")).await;
+    assert!(me.text.contains(&id.to_string()), "{}", me.text);
+    let retried = send(1).await.unwrap();
+    assert_eq!((retried.repeated, retried.seq), (true, first.seq));
+
+    evict_after(&rig, id, EVICT_AFTER_MS);
+    assert_eq!(send(2).await.unwrap().conversation, Some(id));
+    let seen = rig.get(&format!("/v1/conversations/{id}"), &customer("ann")).await.ok();
+    assert_eq!(seen["phase"], "waiting");
+}
+
+#[tokio::test]
+async fn staff_edit_and_reopen_a_year_later() {
+    let rig = crate::tests::rig().await;
+    let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    let path = format!("/v1/conversations/{id}");
+    let tag = format!("/v1/admin/tenants/{OWN_TENANT}/resources/tag/vip");
+    rig.admin("PUT", &tag, Some(json!({}))).await.ok();
+    close(&rig, id).await;
+    evict_after(&rig, id, YEAR_MS);
+
+    let add = json!({ "add": ["vip"] });
+    rig.call("PATCH", &format!("{path}/tags"), &supervisor(), add)
+        .await
+        .ok();
+    evict_after(&rig, id, EVICT_AFTER_MS);
+    assert_eq!(rig.get(&path, &supervisor()).await.ok()["tags"], json!(["vip"]));
+
+    let reopen = format!("{path}/reopen");
+    let late = rig.post(&reopen, &customer("ann"), json!({})).await;
+    assert_eq!(late.problem(), (409, "too_late_to_reopen"));
+    rig.post(&reopen, &supervisor(), json!({})).await.ok();
+    assert_eq!(rig.get(&path, &supervisor()).await.ok()["tags"], json!(["vip"]));
+}
+
+#[tokio::test]
+async fn record_that_may_be_stale_is_refused() {
+    let rig = crate::tests::rig().await;
+    let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    close(&rig, id).await;
+    let restore = {
+        let state = rig.node.state.read();
+        let closed = state.tenant(OWN_TENANT).unwrap().closed(id).unwrap();
+        closed.into_restore(state.at_ms())
+    };
+    evict_after(&rig, id, EVICT_AFTER_MS);
+
+    let refused = CommandExecutor::command(&*rig.node, OWN_TENANT, None, restore).await;
+    assert!(
+        matches!(refused, Err(EngineError::Rejected(Rejection::StaleVersion { .. }))),
+        "{refused:?}"
+    );
+    assert!(!is_in_memory(&rig, id));
+}

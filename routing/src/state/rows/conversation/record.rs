@@ -1,0 +1,89 @@
+//! The encoding of a closed conversation for storage outside the state.
+
+use std::sync::Arc;
+
+use bincode::Options;
+use serde::{Deserialize, Serialize};
+
+use super::Conversation;
+use crate::channels::ProviderId;
+use crate::command::Command;
+use crate::event::ClosedConversation;
+use crate::features::Features;
+use crate::files::Blob;
+use crate::ids::{Millis, Seq};
+use crate::limits;
+use crate::state::idempotency::Unpacked;
+
+/// The content of [`ClosedConversation::record`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Record {
+    /// The row without its attributes and feature state. They can be large, and the view already has them.
+    pub row: Conversation,
+    /// The idempotency windows of the conversation's customer, by client instance.
+    pub windows: Vec<(u64, Unpacked)>,
+}
+
+impl Record {
+    pub(crate) fn decode(record: &Blob) -> Option<Self> {
+        bincode::options().deserialize(&record.0).ok()
+    }
+}
+
+pub(crate) fn encoded_len(value: &impl Serialize) -> u64 {
+    bincode::options().serialized_size(value).unwrap_or(u64::MAX)
+}
+
+impl Conversation {
+    /// Returns the form in which the conversation is stored once it is closed, together with `windows`.
+    pub(crate) fn to_closed(&self, windows: Vec<(u64, Unpacked)>) -> ClosedConversation {
+        let mut record = Record {
+            row: self.clone(),
+            windows,
+        };
+        let (row, mut view) = (&mut record.row, self.view());
+        row.attributes = Arc::default();
+        row.alarms.clear();
+        if let Some(extras) = &mut row.extras {
+            extras.features = Features::NONE;
+        }
+        if encoded_len(&(&view, &record)) > limits::CLOSED_MAX_BYTES {
+            // These are the only large fields that a closed conversation can do without.
+            let row = &mut record.row;
+            (view.selectors, view.explanation) = (Vec::new(), None);
+            Arc::make_mut(&mut row.needs).selectors = Arc::from([]);
+            row.notes.explanation = None;
+            row.update_delivery(|delivery| {
+                delivery.early.clear();
+                delivery.senders.clear();
+                delivery.automatic_replies.clear();
+            });
+        }
+        let record = bincode::options().serialize(&record);
+        ClosedConversation {
+            view,
+            record: Blob(record.expect("writing to a vector cannot fail").into()),
+        }
+    }
+}
+
+impl ClosedConversation {
+    /// Returns the command that brings the conversation back into memory. `read_at_ms` is the time in the
+    /// [`Rejection::Evicted`](crate::rejection::Rejection::Evicted) after which the conversation was read.
+    pub fn into_restore(self, read_at_ms: Millis) -> Command {
+        Command::Restore {
+            conversation: self.view.conversation,
+            record: self.record,
+            attributes: self.view.attributes,
+            features: self.view.features,
+            read_at_ms,
+        }
+    }
+
+    /// Returns the sequence number of the outbound message that its provider knows as `id`.
+    pub fn sent_message(&self, id: ProviderId) -> Option<Seq> {
+        let record = Record::decode(&self.record)?;
+        let found = record.row.delivery().sent.iter().find(|(known, _)| *known == id);
+        found.map(|(_, seq)| *seq)
+    }
+}

@@ -325,6 +325,22 @@ pub fn restore(
     streams: Streams,
     part: Option<Arc<dyn Part>>,
 ) -> Result<ClusterId, RestoreError> {
+    restore_with(config, nodes, streams, part, |_| Ok(()))
+}
+
+/// Like [`restore`], but calls `complete` with the new cluster's ID before the directory joins that cluster. Use it to
+/// restore data that is kept outside the shards.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`restore`], or if `complete` fails.
+pub fn restore_with(
+    config: &Config,
+    nodes: &BTreeMap<NodeId, PeerAddress>,
+    streams: Streams,
+    part: Option<Arc<dyn Part>>,
+    complete: impl FnOnce(ClusterId) -> io::Result<()>,
+) -> Result<ClusterId, RestoreError> {
     if !nodes.contains_key(&config.node) {
         return Err(RestoreError::Invalid(format!(
             "cannot restore on node {}: it is not in the new cluster's node list",
@@ -363,6 +379,7 @@ pub fn restore(
     }
     // The ID is the same on all restored nodes but differs from the old one, so nodes of the old cluster are rejected.
     let cluster = ClusterId(xxh3_128(&codec::encode(&(&last, nodes, part.map(|part| part.id())))));
+    complete(cluster)?;
     // Write the identity last. Without it, a partially restored directory belongs to no cluster.
     identity.set(identity::Membership {
         node: config.node,
@@ -383,6 +400,8 @@ fn restore_shard(
     part: Option<Arc<dyn Part>>,
 ) -> Result<BackupInfo, RestoreError> {
     let (rows, snapshots) = (&environment.rows, (environment.open_snapshots)(shard)?);
+    // An interrupted restore may have left rows.
+    rows.clear(shard)?;
     let mut found: Option<(BackupInfo, _)> = None;
     for (about, mut pieces) in streams {
         let before = found.as_ref().map_or(0, |(before, _)| before.index);
@@ -398,14 +417,19 @@ fn restore_shard(
             );
             return Err(RestoreError::Invalid(why));
         }
+        // Only a stream that overlaps the previous one can repeat a row.
+        let import = |page: &[u8]| match about.after == before {
+            true => rows.import_newer(shard, page),
+            false => rows.import(shard, page),
+        };
         let mut state = snapshots.spool()?;
         while let Some((kind, body)) = pieces.read()? {
             match kind {
                 ROWS => match &part {
-                    None => rows.import(shard, &body)?,
+                    None => import(&body)?,
                     Some(part) => {
                         let belongs = |table, key: &[u8]| part.has_row(shard, table, key);
-                        rows.import(shard, &storage::rows_that(shard, &body, belongs)?)?;
+                        import(&storage::rows_that(shard, &body, belongs)?)?;
                     }
                 },
                 STATE => state.write_all(&body)?,

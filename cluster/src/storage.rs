@@ -348,6 +348,15 @@ pub trait RowStore: Send + Sync + 'static {
     fn write_local(&self, _shard: ShardId, _row: Row) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Imports a page whose rows are all newer than any stored row with the same key. This is several times faster than
+    /// [`Self::import`], which looks up each row.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::import`].
+    fn import_newer(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        self.import(shard, exported)
+    }
     /// Deletes all rows of `shard` and resets its durable index, syncing the change to disk. Used before the shard's
     /// replica is rebuilt or removed from this node.
     ///

@@ -79,7 +79,7 @@ enum Command {
     /// Initialize, inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Create and verify backups
+    /// Create, verify and prune backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
     /// Restore a backup into the data directory of a node.

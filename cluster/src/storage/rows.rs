@@ -518,6 +518,12 @@ impl RowStore for SledRows {
             .enqueue(shard, None, |batch| batch.put(&key, [&[], &stored]))
     }
 
+    fn import_newer(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        let rows = rows_codec::read_export(shard, exported)?;
+        let put = |batch: &mut WriteBatch| rows.iter().for_each(|(key, stored)| batch.put(key, [&[], stored]));
+        self.shared.enqueue(shard, None, put)
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         let shared = &self.shared;
         shared.wait_until_written()?;

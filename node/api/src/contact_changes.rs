@@ -158,9 +158,11 @@ pub(crate) async fn audit(
                     before: None,
                     limit: 1,
                 };
-                match state.query(identity.tenant, newest).await?.first() {
-                    Some(view) => format!("the contact of conversation {}", view.conversation),
-                    None => "a contact without conversations".to_owned(),
+                // The change is already committed, so it must be audited even if the archive is unavailable.
+                match state.query(identity.tenant, newest).await.as_deref() {
+                    Ok([view, ..]) => format!("the contact of conversation {}", view.conversation),
+                    Ok([]) => "a contact without conversations".to_owned(),
+                    Err(_) => "a contact whose conversations could not be read".to_owned(),
                 }
             }
             count => format!("{count} contacts"),

@@ -4,6 +4,7 @@
 //! for every message.
 
 pub mod agent_cache;
+mod backup;
 mod leader;
 mod redaction;
 pub mod tenants;

@@ -219,6 +219,7 @@ queries! {
         StoredConversation: Plain -> Option<routing::event::ClosedConversation>,
         SentByProvider: Plain -> Option<(ConversationId, routing::ids::Seq)>,
         Entries: Plain -> Vec<Entry>,
+        ArchiveUsage: Plain -> ArchiveSize,
         ConversationKey: Plain -> Option<Seed>,
         Search: Scan -> SearchResult,
         Agent: Settings -> Option<AgentRecord>,

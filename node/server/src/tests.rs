@@ -5,6 +5,7 @@ mod access_matrix;
 mod admin;
 mod api_keys;
 mod api_reference;
+mod archived_reads;
 mod audit;
 pub(crate) mod authorization;
 mod bad_input;

@@ -13,10 +13,8 @@ use super::CliError;
 
 /// The timeout of an admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// The timeout of a streamed download, such as a large backup.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
-/// Stands in for no timeout, which a single request cannot specify.
-const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
+/// How long a streamed download, such as a backup, may receive nothing. Its total time is not limited.
+const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an idempotent request is retried after temporary errors, for example during a leader election.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -194,17 +192,28 @@ impl Admin {
     /// Streams the response to a GET request into the writer `to`, and returns the writer.
     pub(super) async fn download<W: Write>(&self, path: &str, mut to: W) -> Result<W, CliError> {
         let request = self.http.get(format!("{}{path}", self.url)).bearer_auth(&self.key);
-        let request = request.timeout(DOWNLOAD_TIMEOUT);
-        let mut answer = request.send().await.map_err(|error| self.unreachable(&error))?;
+        // A request can override the client's timeout, but cannot remove it.
+        let request = request.timeout(Duration::from_secs(u32::MAX.into()));
+        let mut answer = self.unless_idle(request.send()).await?;
         let status = answer.status();
         if !status.is_success() {
             let text = answer.text().await.map_err(|error| self.unreachable(&error))?;
             return Err(CliError::Refused(refusal(status, &text)));
         }
-        while let Some(part) = answer.chunk().await.map_err(|error| self.unreachable(&error))? {
+        while let Some(part) = self.unless_idle(answer.chunk()).await? {
             to.write_all(&part).map_err(anyhow::Error::from)?;
         }
         Ok(to)
+    }
+
+    async fn unless_idle<T>(&self, step: impl Future<Output = reqwest::Result<T>>) -> Result<T, CliError> {
+        match tokio::time::timeout(DOWNLOAD_IDLE_TIMEOUT, step).await {
+            Ok(result) => result.map_err(|error| self.unreachable(&error)),
+            Err(_) => Err(CliError::Unreachable {
+                url: self.url.clone(),
+                reason: format!("it sent nothing for {} s", DOWNLOAD_IDLE_TIMEOUT.as_secs()),
+            }),
+        }
     }
 
     /// Sends an idempotent request, and retries it on status 429, 503 or 504 until [`RETRY_TIMEOUT`] has passed.

@@ -1,6 +1,8 @@
-//! `kaiwa backup` and `kaiwa restore`: create, verify and restore backups.
+//! `kaiwa backup` and `kaiwa restore`: create, verify, prune and restore backups.
 
 mod encryption;
+mod objects;
+mod progress;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,14 +11,18 @@ use std::io::{self, BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
+use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore_with, state_of, verify};
 use ::cluster::error::StartError;
 use ::cluster::state_machine::ShardId;
+use ::cluster::status::ClusterId;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use routing::command::FORMAT;
+use routing::ids::TenantId;
 
+use self::objects::{BackupObjects, TenantObject};
+use self::progress::Progress;
 use self::store::{BackupFile, PendingFile, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
@@ -64,6 +70,16 @@ pub(super) enum BackupCommand {
     },
     /// Check the integrity of every file that a restore needs, and print a summary for each shard
     Verify {
+        /// Backup location: a directory or `s3://bucket/prefix`
+        #[arg(value_name = "LOCATION")]
+        location: String,
+        #[command(flatten)]
+        key: SecretArg,
+    },
+    /// Delete the files before the last full backup, and the archive objects that no remaining file needs.
+    ///
+    /// Do not run this while a backup to the same location is in progress.
+    Prune {
         /// Backup location: a directory or `s3://bucket/prefix`
         #[arg(value_name = "LOCATION")]
         location: String,
@@ -144,6 +160,7 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
             block_on(create(&location, full, &key, &admins))?
         }
+        BackupCommand::Prune { location, key } => block_on(prune(&location, &key))?,
         BackupCommand::Verify { location, key } => block_on(verify_all(&location, &key))?,
     }
 }
@@ -151,8 +168,9 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
 async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     for (shard, files) in some_files(&store, location).await? {
-        let chain = verified_chain(&store, &files, secret, drop).await?;
-        if let Some((BackupInfo { index, at_ms, .. }, ())) = chain.last() {
+        let chain = verified_chain(&store, &files, secret).await?;
+        if let Some((BackupInfo { index, at_ms, .. }, newest)) = chain.last() {
+            verify_objects(&store, secret, shard, &listed_objects(shard, newest, secret)?).await?;
             let (older, needed) = files.split_at(files.len() - chain.len());
             let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
             let (count, kibibytes, at) = (counted(needed.len(), "file"), bytes.div_ceil(1 << 10), when(*at_ms));
@@ -170,24 +188,110 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Returns the archive objects that a backup file needs, and rewinds the file.
+fn listed_objects(shard: ShardId, mut file: &File, secret: Option<&str>) -> anyhow::Result<Vec<TenantObject>> {
+    if shard == METADATA_SHARD {
+        return Ok(Vec::new());
+    }
+    let listed = objects::listed_in(open(file.try_clone()?, secret)?)?;
+    file.rewind()?;
+    Ok(listed)
+}
+
+fn summary(objects: &[TenantObject]) -> String {
+    let bytes: u64 = objects.iter().map(|(_, object)| object.bytes).sum();
+    format!(
+        "{}, {} KiB",
+        counted(objects.len(), "archive object"),
+        bytes.div_ceil(1 << 10)
+    )
+}
+
+async fn verify_objects(
+    store: &Store,
+    secret: Option<&str>,
+    shard: ShardId,
+    needed: &[TenantObject],
+) -> anyhow::Result<()> {
+    if !needed.is_empty() {
+        let copies = &BackupObjects::new(store.root()?, secret);
+        let verify = |object| async move { copies.get(object).await.map(drop) };
+        objects::for_each(&format!("shard {shard}: verifying"), needed, verify).await?;
+        print_line(&format!("shard {shard}: verified {}", summary(needed)));
+    }
+    Ok(())
+}
+
+/// Copies those of `needed` that the location lacks. The copies remain after a failure, so the next backup resumes.
+async fn copy_objects(
+    store: &Store,
+    secret: Option<&str>,
+    (shard, admin): (ShardId, &Admin),
+    needed: Vec<TenantObject>,
+) -> Result<(), CliError> {
+    if needed.is_empty() {
+        return Ok(());
+    }
+    let copies = &BackupObjects::new(store.root()?, secret);
+    let missing = copies.missing(needed).await?;
+    let copy = |object| copy_object(admin, copies, object);
+    objects::for_each(&format!("shard {shard}: copying"), &missing, copy).await?;
+    print_line(&format!("shard {shard}: copied {}", summary(&missing)));
+    Ok(())
+}
+
+async fn copy_object(admin: &Admin, copies: &BackupObjects, object: &TenantObject) -> Result<(), CliError> {
+    let (tenant, entry) = object;
+    let (id, bytes, sha256) = (entry.id, entry.bytes, objects::hex(&entry.sha256));
+    let path = format!("/v1/admin/cluster/backup-object?tenant={tenant}&object={id}&bytes={bytes}&sha256={sha256}");
+    let content = admin.download(&path, Vec::new()).await?;
+    Ok(copies.put(object, content).await?)
+}
+
+async fn prune(location: &str, key: &SecretArg) -> Result<(), CliError> {
+    let (store, secret) = (Store::at(location)?, key.get()?);
+    let (mut older, mut needed) = (Vec::new(), BTreeMap::new());
+    // Nothing is deleted unless all that remains is intact.
+    for (shard, files) in some_files(&store, location).await? {
+        let chain = verified_chain(&store, &files, secret).await?;
+        older.extend_from_slice(&files[..files.len() - chain.len()]);
+        let mut listed = Vec::new();
+        for (_, file) in &chain {
+            listed = listed_objects(shard, file, secret)?;
+            needed.extend(listed.iter().map(|object| (object.1.id, object.clone())));
+        }
+        verify_objects(&store, secret, shard, &listed).await?;
+    }
+    for file in &older {
+        store.delete(file).await?;
+    }
+    let needed: Vec<TenantObject> = needed.into_values().collect();
+    let deleted = BackupObjects::new(store.root()?, secret).retain(&needed).await?;
+    print_line(&format!(
+        "deleted {} and {}",
+        counted(older.len(), "file"),
+        counted(deleted, "archive object")
+    ));
+    Ok(())
+}
+
 /// Verifies a shard's latest full backup and the incremental backups after it, and returns their metadata, oldest
-/// first. Each file is rewound and passed to `keep`, whose result is returned with the metadata.
+/// first, each with its rewound file.
 ///
 /// # Errors
-/// Fails if a file is unreadable or does not continue from the previous one. [`restore_node`] applies the same rule.
-async fn verified_chain<T>(
+/// Fails if a file is unreadable or does not continue from the previous one. [`restore_with`] applies the same rule.
+async fn verified_chain(
     store: &Store,
     files: &[BackupFile],
     secret: Option<&str>,
-    keep: fn(File) -> T,
-) -> anyhow::Result<Vec<(BackupInfo, T)>> {
+) -> anyhow::Result<Vec<(BackupInfo, File)>> {
     let mut chain = Vec::new();
     for file in files.iter().rev() {
         let mut opened = store.open(file).await?;
         let about = check(opened.try_clone()?, secret).with_context(|| file.to_string())?;
         opened.rewind()?;
         let is_full = about.after == 0;
-        chain.push((about, keep(opened)));
+        chain.push((about, opened));
         if is_full {
             break;
         }
@@ -224,7 +328,10 @@ async fn some_files(store: &Store, location: &str) -> Result<BTreeMap<ShardId, V
 
 /// Reads a whole backup file to verify its integrity, and returns its metadata.
 fn check(file: File, secret: Option<&str>) -> anyhow::Result<BackupInfo> {
-    Ok(verify(open(file, secret)?, FORMAT)?)
+    Ok(verify(
+        Progress::new("verifying", 0).track(open(file, secret)?),
+        FORMAT,
+    )?)
 }
 
 fn when(at_ms: u64) -> String {
@@ -360,7 +467,10 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         let after = newest.filter(|_| !full).map_or(0, |file| file.index);
         let draft = store.draft(shard)?;
         let to = File::create(&draft.path).with_context(|| draft.path.display().to_string())?;
-        let to = BufWriter::with_capacity(256 << 10, to);
+        let to = BufWriter::with_capacity(
+            256 << 10,
+            Progress::new(format!("shard {shard}: downloading"), 0).track(to),
+        );
         let path = format!("/v1/admin/cluster/shards/{shard}/backup?after={after}");
         let to = match secret {
             None => admin.download(&path, to).await?,
@@ -369,7 +479,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
                 encrypted.finish().map_err(anyhow::Error::from)?
             }
         };
-        let written = to.into_inner().map_err(|error| anyhow!("{error}"))?;
+        let written = to.into_inner().map_err(|error| anyhow!("{}", error.error()))?.inner;
         written.sync_all().map_err(anyhow::Error::from)?;
         // Read the file back to verify it the way a restore would.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
@@ -394,6 +504,9 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
                 file.index
             )));
         }
+        // The objects come first, so that no backup file exists without them.
+        let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
+        copy_objects(&store, secret, (shard, admin), listed_objects(shard, &again, secret)?).await?;
         // The shard has not changed, so the existing file already covers it.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
             fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
@@ -428,12 +541,21 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let nodes = args.nodes.iter().map(|node| node_at(node));
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
     let secret = args.key.get()?;
-    let part: Arc<dyn Part> = match &args.tenant {
-        Some(tenant) => block_on(alone(&args.location, secret, tenant))??,
+    let tenant = match &args.tenant {
+        Some(tenant) => Some(block_on(find_tenant(&args.location, secret, tenant))??),
+        None => None,
+    };
+    let part: Arc<dyn Part> = match tenant {
+        Some(tenant) => Arc::new(TenantFilter(tenant)),
         None => Arc::new(AllTenants),
     };
-    let streams = block_on(streams(&args.location, secret))??;
-    let made = restore_node(&config.to_cluster_config(), &nodes, streams, Some(part));
+    let (streams, mut needed) = block_on(streams(&args.location, secret))??;
+    needed.retain(|(owner, _)| tenant.is_none_or(|tenant| *owner == tenant));
+    let made = restore_with(&config.to_cluster_config(), &nodes, streams, Some(part), |cluster| {
+        let restored = block_on(restore_objects(&args.location, secret, (&config, cluster), &needed));
+        let restored = restored.map_err(|error| io::Error::other(error.to_string()))?;
+        restored.map_err(|error| io::Error::other(format!("{error:#}")))
+    });
     let dir = config.node.data_dir.display();
     let cluster = made.map_err(|error| match error {
         RestoreError::Open(StartError::Storage(cause)) if cause.kind() == io::ErrorKind::ResourceBusy => {
@@ -448,9 +570,35 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Looks up a tenant by name or ID in the backup's cluster metadata, and returns a filter that restores only that
-/// tenant.
-async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
+/// Copies objects from the backup to the archive of a restored node. Skips those that are already there, for example
+/// because another node was restored with the same bucket.
+async fn restore_objects(
+    location: &str,
+    secret: Option<&str>,
+    (config, cluster): (&NodeConfig, ClusterId),
+    needed: &[TenantObject],
+) -> anyhow::Result<()> {
+    if needed.is_empty() {
+        return Ok(());
+    }
+    let copies = &BackupObjects::new(Store::at(location)?.root()?, secret);
+    let target = &archive::Store::open(&config.archive, &config.node.data_dir)?.for_cluster(cluster);
+    let restore = |object| restore_object(copies, target, object);
+    objects::for_each("restoring the archive", needed, restore).await?;
+    print_line(&format!("restored {}", summary(needed)));
+    Ok(())
+}
+
+async fn restore_object(copies: &BackupObjects, target: &archive::Store, object: &TenantObject) -> anyhow::Result<()> {
+    let (tenant, entry) = object;
+    if !target.exists(*tenant, entry).await? {
+        target.put(*tenant, entry.id, copies.get(object).await?.into()).await?;
+    }
+    Ok(())
+}
+
+/// Looks up a tenant by name or ID in the backup's cluster metadata.
+async fn find_tenant(location: &str, secret: Option<&str>, wanted: &str) -> Result<TenantId, CliError> {
     let store = Store::at(location)?;
     let files = some_files(&store, location).await?;
     let newest = files.get(&METADATA_SHARD).and_then(|files| files.last());
@@ -465,7 +613,7 @@ async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc
     let directory = read_state(&mut &state[..]).map_err(anyhow::Error::from)?;
     let is_it = |place: &&TenantRecord| place.name == wanted || place.tenant.to_string() == wanted;
     match directory.tenants.values().filter(is_it).collect::<Vec<_>>()[..] {
-        [only] => Ok(Arc::new(TenantFilter(only.tenant))),
+        [only] => Ok(only.tenant),
         [] => {
             let names: Vec<&str> = directory.tenants.values().map(|place| place.name.as_str()).collect();
             let names = names.join("`, `");
@@ -480,14 +628,20 @@ async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc
 }
 
 /// Opens each shard's backup files, starting at its last full backup. All files are verified first, so that a damaged
-/// backup fails before anything is written.
-async fn streams(location: &str, secret: Option<&str>) -> Result<Streams, CliError> {
+/// file fails before anything is written. Also returns the archive objects that the newest files need.
+async fn streams(location: &str, secret: Option<&str>) -> Result<(Streams, Vec<TenantObject>), CliError> {
     let store = Store::at(location)?;
-    let mut streams: Streams = BTreeMap::new();
+    let (mut streams, mut needed) = (Streams::new(), Vec::new());
     for (shard, files) in some_files(&store, location).await? {
-        let chain = verified_chain(&store, &files, secret, std::convert::identity).await?;
-        let needed = chain.into_iter().map(|(_, file)| open(file, secret));
-        streams.insert(shard, needed.collect::<anyhow::Result<Vec<_>>>()?);
+        let chain = verified_chain(&store, &files, secret).await?;
+        if let Some((_, newest)) = chain.last() {
+            needed.extend(listed_objects(shard, newest, secret)?);
+        }
+        let progress = Progress::new(format!("shard {shard}: restoring"), 0);
+        let opened = streams.entry(shard).or_default();
+        for (_, file) in chain {
+            opened.push(Box::new(progress.track(open(file, secret)?)));
+        }
     }
-    Ok(streams)
+    Ok((streams, needed))
 }

@@ -274,9 +274,10 @@ async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
         let megabytes = bytes as f64 / f64::from(1 << 20);
         let records = |kind: &str| kept.get(kind).map_or(0, |kept| kept.records);
         print_line(&format!(
-            "{megabytes:>10.1} MiB  {} entries, {} closed conversations  {} {}",
+            "{megabytes:>10.1} MiB  {} entries, {} closed conversations, {} archived  {} {}",
             records("entries"),
             records("conversations"),
+            records("archived_conversations"),
             tenant.id,
             tenant.name
         ));

@@ -20,6 +20,7 @@
 //! ```
 
 mod accounts;
+mod archived;
 mod credentials;
 pub mod uploads;
 
@@ -51,8 +52,7 @@ use engine::engine::encoded;
 use engine::executor::CommandExecutor;
 use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantRecord};
 use engine::query::{
-    self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, ReadPool, RoutingExplanation, SpareCapacity,
-    WaitStatus,
+    self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, RoutingExplanation, SpareCapacity, WaitStatus,
 };
 use engine::restore::Restorer;
 use engine::secrets::Unsealer;
@@ -74,6 +74,7 @@ use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
+pub use self::archived::TestArchive;
 pub use self::credentials::TestSession;
 
 /// The tenant that the test helpers use by default.
@@ -170,7 +171,7 @@ pub struct InMemoryBackend {
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
     keyring: Keyring,
-    reads: ReadPool,
+    archive: archived::ArchiveReads,
 }
 
 impl InMemoryBackend {
@@ -207,7 +208,8 @@ impl InMemoryBackend {
 
     /// Returns a reader of the state, the key-value store and the archive.
     pub fn reader(&self) -> LocalReader {
-        self.reads.reader(self.state.clone(), self.row_store(), ShardId(1))
+        let pool = self.archive.pool.lock();
+        pool.reader(self.state.clone(), self.row_store(), ShardId(1))
     }
 
     /// Returns a copy of the routing state and key-value store for [`Self::restore_state`]. Cluster metadata is not
@@ -264,6 +266,10 @@ impl InMemoryRowStore {
 impl RowStore for InMemoryRowStore {
     fn get(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
         Ok(self.0.lock().get(&(table, key.to_vec())).cloned())
+    }
+
+    fn written_at(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<u64>> {
+        Ok(self.1.lock().get(&(table, key.to_vec())).copied())
     }
 
     fn scan(
@@ -525,6 +531,15 @@ impl Backend for InMemoryBackend {
         Err(BackupError::NoReplica(shard))
     }
 
+    async fn backup_object(
+        &self,
+        tenant: TenantId,
+        object: &routing::archive::ArchiveObject,
+    ) -> Result<Bytes, EngineError> {
+        let content = self.archive.bucket.store.get(tenant, object).await;
+        content.map_err(|_| EngineError::ArchiveCorrupt(object.id))
+    }
+
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
         Err(MembershipError::UnknownNode(node))
     }
@@ -631,7 +646,7 @@ impl TestNode {
             began_ms: AtomicU64::new(1_000),
             access_log_dedup: AccessLogDedup::default(),
             keyring: Keyring::default(),
-            reads: ReadPool::default(),
+            archive: archived::ArchiveReads::default(),
         });
         node.keyring.replace(&[AdminKey {
             name: "test".to_owned(),

@@ -128,6 +128,10 @@ impl RowStore for ReopenedRows {
         self.rows()?.write_local(shard, row)
     }
 
+    fn import_newer(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        self.rows()?.import_newer(shard, exported)
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         self.rows()?.clear(shard)
     }

@@ -16,6 +16,8 @@ use engine::metadata::MetadataCommand;
 use engine::{AppState, Reply};
 use policy::time_zones::current;
 use protocol::status::{CatchUpBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
+use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
+use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -40,6 +42,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(transfer_leader))
         .routes(routes!(enable_version))
         .routes(routes!(backup))
+        .routes(routes!(backup_object))
 }
 
 /// A cluster node and the address at which its peers reach it.
@@ -409,6 +412,64 @@ pub async fn backup(
     let stream = futures::stream::unfold(stream, |mut stream| async { Some((stream.recv().await?, stream)) });
     let kind = [(header::CONTENT_TYPE, "application/octet-stream")];
     Ok((kind, Body::from_stream(stream)).into_response())
+}
+
+/// Parameters that identify an archive object, as the catalog in a backup describes it.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct BackupObjectParams {
+    /// The ID of the tenant that owns the object.
+    #[param(value_type = String)]
+    pub tenant: TenantId,
+    /// The ID of the object.
+    #[param(value_type = String)]
+    pub object: ObjectId,
+    /// The object's size in bytes.
+    pub bytes: u32,
+    /// The object's SHA-256 digest, as 64 hexadecimal digits.
+    pub sha256: String,
+}
+
+/// Downloads an archive object for a backup.
+///
+/// A shard's backup lists its archive objects but does not contain them. `kaiwa backup create` uses this endpoint for
+/// those that the backup location lacks. The node deletes no objects until 30 seconds after the last such request.
+///
+/// # Errors
+/// Returns `archive_unavailable` if the archive does not respond, and `archive_corrupt` if it has no such object.
+#[utoipa::path(
+    get, path = "/v1/admin/cluster/backup-object", tag = "cluster", params(BackupObjectParams),
+    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
+    extensions(("x-permission" = json!("operator")))
+)]
+pub async fn backup_object(
+    State(state): State<AppState>,
+    _: Administrator,
+    QueryParams(params): QueryParams<BackupObjectParams>,
+) -> Result<Response, Problem> {
+    let invalid = || Problem::bad_request("bad_parameter", "`sha256` must be 64 hexadecimal digits");
+    let object = ArchiveObject {
+        id: params.object,
+        bytes: params.bytes.into(),
+        sha256: parse_digest(&params.sha256).ok_or_else(invalid)?,
+        // The remaining fields play no part in finding or verifying an object.
+        kind: ObjectKind::Reports {
+            from_ms: 0,
+            until_ms: 0,
+        },
+        index: 0,
+        items: 0,
+        sealed_at_ms: 0,
+    };
+    let content = state.backend.backup_object(params.tenant, &object).await?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], content).into_response())
+}
+
+fn parse_digest(hex: &str) -> Option<[u8; 32]> {
+    let byte = |start: usize| u8::from_str_radix(hex.get(start..start + 2)?, 16).ok();
+    let bytes: Option<Vec<u8>> = (0..hex.len()).step_by(2).map(byte).collect();
+    bytes?.try_into().ok()
 }
 
 /// A request to finalize a rolling upgrade.

@@ -125,6 +125,10 @@ pub struct DiskUsage {
     pub audit: StorageUsage,
     /// The storage used by ratings, survey responses and orders.
     pub feedback: StorageUsage,
+    /// The storage used by archived conversations with their transcripts, in each node's directory or once in the bucket.
+    pub archived_conversations: StorageUsage,
+    /// The storage used by archived report metrics and agent presence.
+    pub archived_reports: StorageUsage,
 }
 
 /// The storage used by one kind of record.
@@ -174,7 +178,11 @@ pub async fn disk(
         let (records, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
         Ok::<_, Problem>(StorageUsage { records, bytes })
     };
+    let archived = state.backend.query(tenant, engine::query::ArchiveUsage).await?;
+    let usage = |(records, bytes)| StorageUsage { records, bytes };
     Ok(axum::Json(DiskUsage {
+        archived_conversations: usage(archived.conversations),
+        archived_reports: usage(archived.reports),
         entries: kept(tables::ENTRIES).await?,
         conversations: kept(tables::CLOSED).await?,
         presences: kept(tables::PRESENCES).await?,

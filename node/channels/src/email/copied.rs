@@ -16,8 +16,6 @@ pub(super) const CC: &str = "cc";
 const SEPARATOR: &str = ", ";
 /// How many of a reply's recipients are tried as the customer.
 const RECIPIENTS_MAX: usize = 8;
-/// How many of the recipients' latest conversations are searched.
-const CONVERSATIONS_MAX: usize = 20;
 
 fn addresses(header: Option<&Address<'_>>) -> Vec<String> {
     let all = header.into_iter().flat_map(|header| header.iter());
@@ -67,15 +65,27 @@ pub(super) async fn thread(
             customers.extend(profile.others);
         }
     }
-    if customers.is_empty() {
-        return Ok(None);
+    // Only open conversations matter, so new mail does not depend on the archive.
+    let mut history = Vec::new();
+    for customer in customers {
+        let (filter, limit) = (
+            query::ConversationFilter::Customer(customer),
+            protocol::limits::PAGE_MAX,
+        );
+        history.extend(
+            state
+                .query(
+                    tenant,
+                    query::Conversations {
+                        filter,
+                        after: None,
+                        limit,
+                    },
+                )
+                .await?,
+        );
     }
-    let question = query::ContactHistory {
-        customers,
-        before: None,
-        limit: CONVERSATIONS_MAX,
-    };
-    let history = state.query(tenant, question).await?;
+    history.sort_by_key(|view| std::cmp::Reverse(view.conversation));
     let found = history.iter().find(|view| {
         !matches!(view.phase, Phase::WrapUp | Phase::Closed)
             && references.split_whitespace().any(|id| id == text(view, MAIL_ID))

@@ -145,3 +145,31 @@ impl ConversationKey {
         Ok(replica.decryptor.keys().key(KeyPath::conversation(self.0)))
     }
 }
+
+/// Returns the size of the tenant's archive.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ArchiveUsage;
+
+/// The size of a tenant's archive, as returned by [`ArchiveUsage`]. Each pair is a number of items and of bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveSize {
+    /// The segments. A conversation that is in several counts once for each.
+    pub conversations: (u64, u64),
+    /// The objects with report rows and presence changes.
+    pub reports: (u64, u64),
+}
+
+impl ArchiveUsage {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<ArchiveSize, EngineError> {
+        let mut size = ArchiveSize::default();
+        for object in replica.catalog()?.iter() {
+            let (items, bytes) = match object.partition() {
+                Some(_) => &mut size.conversations,
+                None => &mut size.reports,
+            };
+            *items += u64::from(object.items);
+            *bytes += object.bytes;
+        }
+        Ok(size)
+    }
+}

@@ -11,6 +11,7 @@ use cluster::state_machine::ShardId;
 use cluster::status::{ClusterId, ClusterStatus};
 use cluster::transport::{NodeId, PeerAddress};
 use protocol::token::{KeyAlgorithm, TenantKey};
+use routing::archive::ArchiveObject;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
 use routing::ids::{AgentId, ConversationId, TenantId};
@@ -150,6 +151,11 @@ pub trait Backend: CommandExecutor {
     /// # Errors
     /// Returns an error if this node has no up-to-date replica of the shard or the snapshot fails.
     async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError>;
+    /// Returns the verified content of an archive object for a backup.
+    ///
+    /// # Errors
+    /// Returns an error if the archive is unavailable, or if the object is missing or corrupt.
+    async fn backup_object(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Bytes, EngineError>;
     /// Returns the number of local rows in `table` whose keys start with `prefix`, and their size in bytes.
     ///
     /// # Errors
@@ -289,8 +295,11 @@ impl Backend for Engine {
     }
 
     async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError> {
-        let (_, stream) = self.shards().back_up(shard, after).await?;
-        Ok(stream)
+        self.stream_backup(shard, after).await
+    }
+
+    async fn backup_object(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Bytes, EngineError> {
+        self.object_for_backup(tenant, object).await
     }
 
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)> {

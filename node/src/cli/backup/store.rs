@@ -72,6 +72,19 @@ impl Store {
         Ok(Self::Directory(place.into()))
     }
 
+    /// Opens the whole location as an object store. Creates its directory if it is missing.
+    pub(super) fn root(&self) -> Result<Arc<dyn ObjectStore>> {
+        match self {
+            Self::Directory(dir) => runtime::object_store::open_directory(dir),
+            Self::Bucket(bucket) => Ok(Arc::clone(bucket)),
+        }
+    }
+
+    pub(super) async fn delete(&self, file: &BackupFile) -> Result<()> {
+        let deleted = self.root()?.delete(&ObjectPath::from(file.to_string())).await;
+        deleted.with_context(|| file.to_string())
+    }
+
     /// Lists the backup files of each shard, oldest first.
     pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
         let mut files = match self {

@@ -1,0 +1,244 @@
+//! The copies of archive objects in a backup location.
+//!
+//! ```text
+//! <location>/archive/<tenant>/<object>                  without a backup key
+//! <location>/archive-<fingerprint>/<tenant>/<object>    encrypted with the key that has this fingerprint
+//! ```
+//!
+//! Objects are immutable, so all backups in a location share one copy. Each key has its own directory, so that a change
+//! of key never overwrites what an earlier backup needs.
+
+use std::collections::BTreeSet;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use futures::{StreamExt, TryStreamExt};
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use routing::archive::ArchiveObject;
+use routing::command::FORMAT;
+use routing::ids::TenantId;
+use routing::state::State;
+use runtime::object_store::is_missing;
+
+use super::encryption;
+use super::progress::Progress;
+
+const PLAIN_DIRECTORY: &str = "archive";
+/// The number of objects that are in transit, and so in memory, at once.
+const CONCURRENCY: usize = 4;
+
+/// An object and the tenant that owns it.
+pub(super) type TenantObject = (TenantId, ArchiveObject);
+
+/// Returns the objects in the catalogs of a tenant shard's backup file.
+pub(super) fn listed_in(file: impl Read) -> Result<Vec<TenantObject>> {
+    let state = ::cluster::backup::state_of(file, FORMAT, runtime::next_format::supported_versions())?;
+    let state = State::read(&mut state.as_slice())?;
+    let mut objects = Vec::new();
+    for (id, tenant) in state.tenants() {
+        objects.extend(tenant.archive().iter().map(|object| (id, object.clone())));
+    }
+    Ok(objects)
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .concat()
+}
+
+/// Runs `step` for each object, a few at a time, and reports the progress under `name`.
+pub(super) async fn for_each<'a, E, F: Future<Output = Result<(), E>>>(
+    name: &str,
+    objects: &'a [TenantObject],
+    step: impl Fn(&'a TenantObject) -> F,
+) -> Result<(), E> {
+    let progress = Progress::new(name, objects.len());
+    let steps = objects.iter().map(|object| {
+        let (step, progress) = (step(object), &progress);
+        async move { step.await.map(|()| progress.add_object(object.1.bytes)) }
+    });
+    let results = futures::stream::iter(steps).buffer_unordered(CONCURRENCY);
+    results.try_collect().await
+}
+
+/// The archive objects in a backup location, as seen with one backup key.
+pub(super) struct BackupObjects {
+    root: Arc<dyn ObjectStore>,
+    secret: Option<String>,
+    directory: String,
+}
+
+impl BackupObjects {
+    pub(super) fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
+        let directory = match secret {
+            None => PLAIN_DIRECTORY.to_owned(),
+            Some(secret) => {
+                let digest = archive::sha256(format!("kaiwa backup key fingerprint {secret}").as_bytes());
+                format!("{PLAIN_DIRECTORY}-{}", hex(&digest[..4]))
+            }
+        };
+        let secret = secret.map(str::to_owned);
+        Self {
+            root,
+            secret,
+            directory,
+        }
+    }
+
+    fn path(directory: &str, (tenant, object): &TenantObject) -> Path {
+        Path::from(format!("{directory}/{tenant}/{}", object.id))
+    }
+
+    /// Returns the places that may hold an object. The second serves files that were decrypted by hand.
+    fn paths(&self, object: &TenantObject) -> [Path; 2] {
+        [self.directory.as_str(), PLAIN_DIRECTORY].map(|directory| Self::path(directory, object))
+    }
+
+    async fn list(&self, directory: &Path) -> Result<BTreeSet<Path>> {
+        let paths = self.root.list(Some(directory)).map_ok(|meta| meta.location);
+        Ok(paths.try_collect().await?)
+    }
+
+    /// Returns those of `objects` that have no copy yet.
+    pub(super) async fn missing(&self, mut objects: Vec<TenantObject>) -> Result<Vec<TenantObject>> {
+        let present = self.list(&Path::from(self.directory.as_str())).await?;
+        objects.retain(|object| !present.contains(&Self::path(&self.directory, object)));
+        Ok(objects)
+    }
+
+    /// Verifies an object's content, encrypts it if there is a key, and stores it atomically.
+    pub(super) async fn put(&self, object: &TenantObject, content: Vec<u8>) -> Result<()> {
+        let (entry, secret) = (object.1.clone(), self.secret.clone());
+        let stored = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
+            archive::verify(&entry, &content)?;
+            let Some(secret) = secret else { return Ok(content) };
+            let mut writer = encryption::encrypt(Vec::new(), &secret)?;
+            writer.write_all(&content)?;
+            Ok(writer.finish()?)
+        });
+        let (path, stored) = (Self::path(&self.directory, object), stored.await??);
+        let put = self.root.put(&path, stored.into()).await;
+        put.map(drop).with_context(|| path.to_string())
+    }
+
+    /// Returns the decrypted and verified content of an object.
+    pub(super) async fn get(&self, object: &TenantObject) -> Result<Vec<u8>> {
+        for path in self.paths(object) {
+            let stored = match self.root.get(&path).await {
+                Err(error) if is_missing(&error) => continue,
+                response => response?.bytes().await?,
+            };
+            let (entry, secret) = (object.1.clone(), self.secret.clone());
+            let content = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
+                let mut content = Vec::with_capacity(stored.len());
+                encryption::decrypt(io::Cursor::new(stored), secret.as_deref())?.read_to_end(&mut content)?;
+                archive::verify(&entry, &content)?;
+                Ok(content)
+            });
+            let advice = || format!("{path} is damaged; delete it, and the next backup copies it again");
+            return content.await?.with_context(advice);
+        }
+        let path = Self::path(&self.directory, object);
+        bail!("{path} is missing from the backup; the next backup copies it again")
+    }
+
+    /// Deletes every copy except those of `needed` under this key, and returns how many it deleted.
+    pub(super) async fn retain(&self, needed: &[TenantObject]) -> Result<usize> {
+        let is_archive = |name: &str| match name.strip_prefix(PLAIN_DIRECTORY) {
+            Some(rest) => rest.is_empty() || (rest.len() == 9 && rest.starts_with('-')),
+            None => false,
+        };
+        let mut unused = BTreeSet::new();
+        for directory in self.root.list_with_delimiter(None).await?.common_prefixes {
+            if is_archive(directory.as_ref()) {
+                unused.extend(self.list(&directory).await?);
+            }
+        }
+        // Other files in these directories are not ours.
+        unused.retain(|path| {
+            path.filename()
+                .is_some_and(|name| name.parse::<routing::ids::ObjectId>().is_ok())
+        });
+        let needed: BTreeSet<[Path; 2]> = needed.iter().map(|object| self.paths(object)).collect();
+        for [own, plain] in needed {
+            if !unused.remove(&own) {
+                unused.remove(&plain);
+            }
+        }
+        for path in &unused {
+            self.root.delete(path).await.with_context(|| path.to_string())?;
+        }
+        Ok(unused.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+    use routing::archive::{ObjectId, ObjectKind};
+
+    use super::*;
+
+    const KEY: &str = "a backup key for tests, which is long enough";
+    const CONTENT: &[u8] = b"the content of an object";
+
+    fn object(id: u128) -> TenantObject {
+        let object = ArchiveObject {
+            id: ObjectId(id),
+            kind: ObjectKind::Reports {
+                from_ms: 0,
+                until_ms: 1,
+            },
+            bytes: CONTENT.len() as u64,
+            sha256: archive::sha256(CONTENT),
+            index: 1,
+            items: 1,
+            sealed_at_ms: 0,
+        };
+        (TenantId(1), object)
+    }
+
+    #[tokio::test]
+    async fn object_is_encrypted_and_copied_once_for_each_key() {
+        let root: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let objects = BackupObjects::new(Arc::clone(&root), Some(KEY));
+        objects.put(&object(1), CONTENT.to_vec()).await.unwrap();
+        assert_eq!(objects.missing(vec![object(1), object(2)]).await.unwrap(), [object(2)]);
+        assert_eq!(objects.get(&object(1)).await.unwrap(), CONTENT);
+        let stored = root.get(&objects.paths(&object(1))[0]).await.unwrap();
+        assert!(encryption::is_encrypted(&stored.bytes().await.unwrap()));
+
+        let rotated = BackupObjects::new(root, Some("another key"));
+        assert_eq!(rotated.missing(vec![object(1)]).await.unwrap(), [object(1)]);
+    }
+
+    #[tokio::test]
+    async fn damaged_and_missing_objects_are_reported_by_name() {
+        let root: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let objects = BackupObjects::new(Arc::clone(&root), None);
+        assert!(objects.put(&object(1), b"something else".to_vec()).await.is_err());
+        let [path, _] = objects.paths(&object(1));
+        root.put(&path, CONTENT.to_ascii_uppercase().into()).await.unwrap();
+        for (id, problem) in [(1, "is damaged"), (2, "is missing")] {
+            let error = objects.get(&object(id)).await.unwrap_err().to_string();
+            assert!(error.contains(&format!("{} {problem}", ObjectId(id))), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn pruning_deletes_unneeded_objects_and_copies_under_other_keys() {
+        let root: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let [old, new] = [None, Some(KEY)].map(|key| BackupObjects::new(Arc::clone(&root), key));
+        for (objects, id) in [(&old, 1), (&new, 1), (&new, 2)] {
+            objects.put(&object(id), CONTENT.to_vec()).await.unwrap();
+        }
+        assert_eq!(new.retain(&[object(1), object(1)]).await.unwrap(), 2);
+        assert_eq!(new.missing(vec![object(1), object(2)]).await.unwrap(), [object(2)]);
+        assert!(old.get(&object(1)).await.is_err());
+    }
+}

@@ -84,7 +84,11 @@ async fn feed_resumes_on_another_node_after_failover() {
         say(&nodes, 1, number).await;
     }
     let before = feed(&nodes, 2).await;
-    assert_eq!(before.len(), 6, "expected a start event and five messages: {before:?}");
+    assert_eq!(
+        before.len(),
+        7,
+        "expected a start, an update and five messages: {before:?}"
+    );
     let last = before.last().unwrap()["id"].as_str().unwrap().to_owned();
 
     let status = nodes.cluster.status(1).await.unwrap();
@@ -122,7 +126,11 @@ async fn feed_resumes_on_another_node_after_failover() {
         assert_eq!(feed(&nodes, node).await, whole, "node {node}");
     }
     let messages = spoken(&nodes, leader, "types=conversation.message", 10).await;
-    assert_eq!(messages, whole[1..], "expected all events except the start event");
+    assert_eq!(
+        messages,
+        whole[2..],
+        "expected all events except the start and the update"
+    );
     let restored = format!("after=feedfeed-{}", last.split_once('-').unwrap().1);
     match socket(&nodes, leader, &restored).await.err() {
         Some(tungstenite::Error::Http(refused)) => {

@@ -1,18 +1,21 @@
 //! The events that are emitted when a command is applied. They drive transcripts, client notifications, metrics and the
 //! queue manager.
 
+mod change;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use self::change::ConversationChange;
 use crate::command::{Author, Body, Due, Explanation, Principal, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead, StoredFile};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
-use crate::keys::Slot;
+use crate::keys::{CustomerNumber, Slot};
 use crate::report::{Metrics, RowKey};
 use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
@@ -344,6 +347,18 @@ pub enum Event {
         source: ConversationId,
         /// The new conversation.
         conversation: ConversationId,
+    },
+    /// Fields of a conversation changed. For a new conversation, the changes are its initial values.
+    Updated {
+        /// The conversation that changed.
+        conversation: ConversationId,
+        /// The new values. There is at least one.
+        changes: Vec<ConversationChange>,
+    },
+    /// A customer's contact record was permanently erased.
+    CustomerErased {
+        /// The hash under which the record was stored.
+        number: CustomerNumber,
     },
 }
 

@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::contacts::ContactUpdate;
-use crate::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event};
+use crate::contacts::{ContactUpdate, FeedbackKind};
+use crate::event::{AgentItem, AgentItemKind, ConversationChange, Entry, EntryKind, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
+use crate::keys::CustomerNumber;
 use crate::limits;
 use crate::resources::ResourceId;
 use crate::view::Presence;
@@ -69,6 +70,28 @@ pub enum FeedItem {
         /// The sequence number of the redacted entry.
         seq: Seq,
     },
+    /// Fields of a conversation changed, such as its status, assignee, tags or attributes.
+    Updated {
+        /// The conversation that changed.
+        conversation: ConversationId,
+        /// The new values. A reader gets none if the conversation has since been erased.
+        changes: Vec<ConversationChange>,
+    },
+    /// A customer answered a survey.
+    Survey {
+        /// The conversation that the survey is about.
+        conversation: ConversationId,
+    },
+    /// An order was attributed to a conversation.
+    Order {
+        /// The conversation that led to the order.
+        conversation: ConversationId,
+    },
+    /// A customer's contact record was permanently erased. Consumers should delete their own copies of it.
+    CustomerErased {
+        /// The hash under which the record was stored.
+        number: CustomerNumber,
+    },
 }
 
 impl FeedItem {
@@ -78,8 +101,15 @@ impl FeedItem {
             Self::Started { conversation, .. }
             | Self::Entry { conversation, .. }
             | Self::Erased { conversation }
-            | Self::Redacted { conversation, .. } => Some(*conversation),
-            Self::Presence { .. } | Self::Resource { .. } | Self::Policy { .. } | Self::Customer { .. } => None,
+            | Self::Redacted { conversation, .. }
+            | Self::Updated { conversation, .. }
+            | Self::Survey { conversation }
+            | Self::Order { conversation } => Some(*conversation),
+            Self::Presence { .. }
+            | Self::Resource { .. }
+            | Self::Policy { .. }
+            | Self::Customer { .. }
+            | Self::CustomerErased { .. } => None,
         }
     }
 
@@ -122,8 +152,22 @@ impl FeedItem {
                 version: said.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
-            Event::Customer(fact) if !matches!(fact.update, ContactUpdate::Feedback(_)) => Self::Customer {
-                customer: fact.customer.clone(),
+            Event::Customer(fact) => match &fact.update {
+                ContactUpdate::Feedback(feedback) => {
+                    let conversation = feedback.conversation;
+                    match feedback.kind {
+                        FeedbackKind::Survey { .. } => Self::Survey { conversation },
+                        FeedbackKind::Order { .. } => Self::Order { conversation },
+                    }
+                }
+                _ => Self::Customer {
+                    customer: fact.customer.clone(),
+                },
+            },
+            Event::CustomerErased { number } => Self::CustomerErased { number: *number },
+            Event::Updated { conversation, changes } => Self::Updated {
+                conversation: *conversation,
+                changes: changes.clone(),
             },
             Event::Erased { conversation } => Self::Erased {
                 conversation: *conversation,

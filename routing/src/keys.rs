@@ -243,6 +243,11 @@ impl Keys {
         self.redacted.get(&(id, seq)).copied()
     }
 
+    /// Returns whether any entry of a conversation is redacted.
+    pub fn has_redactions(&self, id: ConversationId) -> bool {
+        self.redacted.range((id, 0)..=(id, Seq::MAX)).next().is_some()
+    }
+
     /// Returns the slot for a conversation's next redaction, or `None` if all have been used.
     pub(crate) fn next_replacement(&self, id: ConversationId) -> Option<Slot> {
         let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use routing::command::*;
+use routing::event::{ConversationChange, ConversationView, TenantEvent};
+use routing::features::FeatureState;
+use routing::feed::FeedItem;
 use routing::ids::*;
 use routing::invariants::{self, History};
 use routing::settings::*;
@@ -401,7 +404,13 @@ impl World {
             command,
         };
         let (rows, mut events) = (self.state.rows_hash(), Vec::new());
+        let before = self.views();
         let result = self.state.apply(self.index, self.now_ms as u64, &envelope, &mut events);
+        for (id, after) in self.views() {
+            if let Some(before) = before.get(&id) {
+                assert_feed_reports(before, &after, &events, &envelope.command);
+            }
+        }
         let unchanged = result.is_err() || result.as_ref().is_ok_and(|receipt| receipt.repeated);
         assert!(
             !unchanged || (events.is_empty() && self.state.rows_hash() == rows),
@@ -421,6 +430,27 @@ impl World {
         self.history
             .check(tenant)
             .unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
+    }
+
+    /// Returns the conversations in memory, without the parts that the event feed does not report.
+    fn views(&self) -> BTreeMap<ConversationId, ConversationView> {
+        let mut views = BTreeMap::new();
+        for mut view in self
+            .state
+            .tenant(TENANT)
+            .into_iter()
+            .flat_map(|tenant| tenant.conversations(None))
+        {
+            view.read.clear();
+            let features = FeatureState {
+                bot: None,
+                push_subscription: None,
+                ..FeatureState::clone(&view.features)
+            };
+            view.features = features.into();
+            views.insert(view.conversation, view);
+        }
+        views
     }
 
     fn step(&mut self, step: &Step) {
@@ -483,6 +513,50 @@ impl World {
             }
         }
     }
+}
+
+/// Asserts that the feed names a conversation that changed, and that its items bring a copy of it up to date.
+fn assert_feed_reports(before: &ConversationView, after: &ConversationView, events: &[TenantEvent], command: &Command) {
+    let items = events.iter().filter_map(|event| FeedItem::of(&event.event));
+    let items: Vec<_> = items
+        .filter(|item| item.conversation() == Some(after.conversation))
+        .collect();
+    assert!(before == after || !items.is_empty(), "no feed item for {command:?}");
+    let (mut copy, mut tags) = (before.clone(), before.features.tags.clone());
+    for item in items {
+        let FeedItem::Updated { changes, .. } = item else {
+            continue;
+        };
+        assert_ne!(before, after, "{command:?} changed nothing, but reported {changes:?}");
+        for change in changes {
+            match change {
+                ConversationChange::Phase(new) => copy.phase = new,
+                ConversationChange::Queue(new) => copy.queue = new,
+                ConversationChange::Agent(new) => copy.agent = new,
+                ConversationChange::Priority(new) => copy.priority = new,
+                ConversationChange::Disposition(new) => copy.disposition = new,
+                ConversationChange::Tags(new) => tags = new,
+                ConversationChange::Attributes(new) => {
+                    let attributes = std::sync::Arc::make_mut(&mut copy.attributes);
+                    attributes.retain(|name, _| !new.contains_key(name));
+                    attributes.extend(new.into_iter().filter_map(|(name, value)| Some((name, value?))));
+                }
+                _ => {}
+            }
+        }
+    }
+    let fields = |view: ConversationView| {
+        (
+            view.phase,
+            view.queue,
+            view.agent,
+            view.priority,
+            view.disposition,
+            view.attributes,
+        )
+    };
+    assert_eq!(fields(copy), fields(after.clone()), "{command:?}");
+    assert_eq!(tags, after.features.tags, "{command:?}");
 }
 
 fn through_bytes(state: &State) -> State {

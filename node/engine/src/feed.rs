@@ -1,16 +1,22 @@
 //! Converts a tenant's stored event feed to the CloudEvents and pagination cursors that the API exposes.
 
+mod changes;
 mod payload;
+
+use std::collections::BTreeMap;
 
 use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
+use routing::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
 use routing::feed::FeedItem;
 use routing::ids::{CustomerId, TenantId};
+use routing::keys::CustomerNumber;
 use runtime::clock::written;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
+pub use self::changes::{ContactAddressChange, ContactMergeChange, ConversationChanges, OrderRecorded, SurveyAnswered};
 pub use self::payload::EventPayload;
 use crate::query::FeedRecord;
 
@@ -23,8 +29,8 @@ pub struct FeedEvent {
     pub id: String,
     /// The tenant's path, `/v1/admin/tenants/{tenant}`.
     pub source: String,
-    /// The event type: `conversation.started`, `conversation.erased`, `conversation.redacted`, `conversation.` followed by the kind of a
-    /// transcript entry, `agent.presence`, `customer.changed`, `resource.changed` or `policy.changed`.
+    /// The event type, such as `conversation.started`, `conversation.updated` or `customer.changed`. A new transcript
+    /// entry has the type `conversation.` followed by its kind.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
     pub kind: String,
@@ -115,8 +121,26 @@ impl Feed {
             FeedItem::Policy { version } => ("policy".to_owned(), EventPayload::PolicyChanged { version }),
             FeedItem::Customer { customer } => {
                 let subject = customer.0.clone();
-                let customer = unless_erased(customer);
-                (subject, EventPayload::CustomerChanged { customer })
+                (subject, customer_changed(customer, record.contact, record.update))
+            }
+            FeedItem::CustomerErased { number } => {
+                let contact_key = contact_key(number);
+                (contact_key.clone(), EventPayload::CustomerErased { contact_key })
+            }
+            FeedItem::Updated { conversation, changes } => {
+                let changes = (!changes.is_empty()).then(|| changes.into());
+                (
+                    conversation.to_string(),
+                    EventPayload::ConversationUpdated { conversation, changes },
+                )
+            }
+            FeedItem::Survey { conversation } => {
+                let payload = record.update.and_then(feedback);
+                (conversation.to_string(), payload.unwrap_or(EventPayload::Survey(None)))
+            }
+            FeedItem::Order { conversation } => {
+                let payload = record.update.and_then(feedback);
+                (conversation.to_string(), payload.unwrap_or(EventPayload::Order(None)))
             }
         };
         let (kind, data) = payload.to_parts();
@@ -131,6 +155,85 @@ impl Feed {
             data,
         }
     }
+}
+
+fn contact_key(number: CustomerNumber) -> String {
+    format!("{:032x}", number.0)
+}
+
+fn customer_changed(
+    customer: CustomerId,
+    number: Option<CustomerNumber>,
+    record: Option<ContactUpdateRecord>,
+) -> EventPayload {
+    let (mut fields, mut address, mut merge) = (BTreeMap::new(), None, None);
+    match record.map(|record| record.update) {
+        Some(ContactUpdate::Fields(values)) => fields = changes::public_values(values),
+        Some(ContactUpdate::Address {
+            channel,
+            address: value,
+            theirs,
+            source,
+        }) => {
+            address = Some(ContactAddressChange {
+                channel,
+                address: value,
+                removed: !theirs,
+                verification: source.into(),
+            });
+        }
+        Some(ContactUpdate::Merge { other, merged }) => merge = Some(ContactMergeChange { other: other.0, merged }),
+        Some(ContactUpdate::Feedback(_)) | None => {}
+    }
+    EventPayload::CustomerChanged {
+        customer: unless_erased(customer),
+        contact_key: number.map(contact_key).unwrap_or_default(),
+        fields,
+        address,
+        merge,
+    }
+}
+
+fn feedback(record: ContactUpdateRecord) -> Option<EventPayload> {
+    let ContactUpdate::Feedback(feedback) = record.update else {
+        return None;
+    };
+    let (
+        Feedback {
+            conversation,
+            agent,
+            kind,
+        },
+        customer,
+    ) = (*feedback, record.customer.0);
+    Some(match kind {
+        FeedbackKind::Survey {
+            survey,
+            rating,
+            nps,
+            comments,
+        } => EventPayload::Survey(Some(SurveyAnswered {
+            conversation,
+            customer,
+            agent,
+            survey,
+            rating,
+            nps,
+            comments,
+        })),
+        FeedbackKind::Order {
+            id,
+            thousandths,
+            currency,
+        } => EventPayload::Order(Some(OrderRecorded {
+            conversation,
+            customer,
+            agent,
+            order: id,
+            total: thousandths as f64 / 1_000.0,
+            currency,
+        })),
+    })
 }
 
 fn unless_erased(customer: CustomerId) -> Option<String> {

@@ -81,6 +81,7 @@ fn add_row_values(all: &mut Description) {
     all.visit::<ResourceVersion>();
     all.visit::<Entry>();
     all.visit::<FeedItem>();
+    all.visit::<tables::FeedData>();
     all.visit::<Feedback>();
     all.visit::<Metrics>();
     all.visit::<FileHead>();
@@ -116,7 +117,10 @@ fn add_row_keys(all: &mut Description) {
         name: "hello".to_owned(),
     };
     let keys = [
-        (tables::ADDRESSES, tables::address_key(TENANT, &Default::default(), &channel, "+1", 5, 6)),
+        (
+            tables::ADDRESSES,
+            tables::address_key(TENANT, &Default::default(), &channel, "+1", 5, 6),
+        ),
         (tables::AUDIT, tables::feed_key(TENANT, 5)),
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),

@@ -14,7 +14,7 @@ use super::rows::conversation::Conversation;
 use super::rows::queue::Queue;
 use super::rows::tenant::Tenant;
 use crate::command::{Due, Timer};
-use crate::event::Event;
+use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::view::QueueRates;
 
@@ -206,6 +206,9 @@ impl Tenant {
         {
             events.push(Event::Conversation(Box::new(row.view())));
         }
+        if let Some(row) = after {
+            emit_update(before, row, events);
+        }
     }
 
     fn commit_residency(&mut self, residency: Residency, at_ms: Millis, view_events: &mut ViewEvents) {
@@ -300,6 +303,29 @@ impl ViewEvents {
         for mut part in [self.changed, self.ended, self.timers] {
             events.append(&mut part);
         }
+    }
+}
+
+/// Emits `Updated` if a conversation's view changed in a way that the command's transcript entries do not report.
+fn emit_update(before: Option<&Conversation>, after: &Conversation, events: &mut Vec<Event>) {
+    let id = after.id;
+    let is_start = |event: &Event| matches!(event, Event::Started { conversation, .. } if *conversation == id);
+    if before.is_none() && !events.iter().any(is_start) {
+        // The conversation was only restored to memory.
+        return;
+    }
+    let (before, after) = (before.map(Conversation::view), after.view());
+    let mut changes = ConversationChange::between(before.as_ref(), &after);
+    let is_other =
+        |before: ConversationView| before.last_seq == after.last_seq && ConversationChange::any_between(before, after);
+    if changes.is_empty() && before.is_some_and(is_other) {
+        changes.push(ConversationChange::Other);
+    }
+    if !changes.is_empty() {
+        events.push(Event::Updated {
+            conversation: id,
+            changes,
+        });
     }
 }
 

@@ -178,6 +178,8 @@ impl Runner {
                 queue_manager.observe(self.index, event);
             }
             let shown = match self.show {
+                // It repeats what the conversation's view shows.
+                _ if matches!(event, Event::Updated { .. }) => false,
                 Show::All => true,
                 Show::People => !trace::for_queue_manager(event),
                 Show::Decisions => false,

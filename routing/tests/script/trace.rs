@@ -560,6 +560,7 @@ impl Names {
             Event::Derived { source, conversation } => {
                 format!("{} derives from {}", self.c(*conversation), self.c(*source))
             }
+            Event::CustomerErased { .. } => "erased a customer".to_owned(),
             Event::KeysChanged => "keys changed".to_owned(),
             Event::Erased { conversation } => format!("erased {}", self.c(*conversation)),
             other => format!("{other:?}"),

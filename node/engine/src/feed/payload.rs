@@ -1,11 +1,16 @@
 //! The type and data of each event. The OpenAPI document's event schemas are derived from them.
 
+use std::collections::BTreeMap;
+
+use protocol::attribute::{Attribute, AttributeOrNull};
 use protocol::conversation::TranscriptEntry;
 use routing::ids::{AgentId, Channel, ConversationId};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
+
+use super::changes::{ContactAddressChange, ContactMergeChange, ConversationChanges, OrderRecorded, SurveyAnswered};
 
 /// The `type` and `data` of an event.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -22,6 +27,22 @@ pub enum EventPayload {
         /// The conversation's channel.
         channel: Channel,
     },
+    /// Fields of a conversation changed. The first such event of a conversation has its initial values.
+    #[serde(rename = "conversation.updated")]
+    ConversationUpdated {
+        /// The conversation that changed.
+        conversation: ConversationId,
+        /// The new values, or `null` if the conversation has since been erased. The object is empty if only a routing
+        /// detail changed, such as a deadline.
+        #[schema(required = true)]
+        changes: Option<ConversationChanges>,
+    },
+    /// A customer answered a survey. The data is `null` if the conversation has since been erased.
+    #[serde(rename = "conversation.survey_answered")]
+    Survey(Option<SurveyAnswered>),
+    /// An order was attributed to a conversation. The data is `null` if the conversation has since been erased.
+    #[serde(rename = "conversation.order_recorded")]
+    Order(Option<OrderRecorded>),
     /// An entry was added to a conversation that has since been erased.
     // An entry that still exists gives the event the type `conversation.KIND` instead.
     #[serde(rename = "conversation.entry")]
@@ -49,6 +70,24 @@ pub enum EventPayload {
         /// The customer's ID, or `null` if the contact has since been erased.
         #[schema(required = true)]
         customer: Option<String>,
+        /// An opaque key that identifies the contact in `customer.erased`.
+        contact_key: String,
+        /// The fields that changed. A removed field is `null`.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
+        fields: BTreeMap<String, Option<Attribute>>,
+        /// The address that was added or removed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        address: Option<ContactAddressChange>,
+        /// The customer ID that was merged or separated.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        merge: Option<ContactMergeChange>,
+    },
+    /// A contact was erased. The event cannot name the customer's ID, which is erased too.
+    #[serde(rename = "customer.erased")]
+    CustomerErased {
+        /// The `contact_key` of the contact's `customer.changed` events.
+        contact_key: String,
     },
     /// A configuration resource, such as a webhook or a tag, changed.
     #[serde(rename = "resource.changed")]

@@ -1,17 +1,22 @@
 //! Queries for a tenant's event feed and audit log.
 
+use std::collections::BTreeMap;
+
 use protocol::limits::PAGE_MAX;
-use routing::event::Entry;
+use routing::command::Value;
+use routing::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind};
+use routing::event::{ConversationChange, Entry};
 use routing::feed::FeedItem;
-use routing::ids::Millis;
+use routing::ids::{ConversationId, Millis};
 use routing::keys::CustomerNumber;
 use routing::state::Tenant;
 use runtime::error::EngineError;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, page_read};
 use super::replica::{Replica, internal};
-use crate::store::tables::{AUDIT, FEED, feed_key, read_plain};
+use crate::store::tables::{AUDIT, CUSTOMERS, FEED, FeedData, FeedRow, fact_key, feed_key, read_plain};
 
 /// Returns a page of the event feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,12 +49,38 @@ pub struct FeedRecord {
     pub item: FeedItem,
     /// The transcript entry that the event refers to, unless it is erased.
     pub entry: Option<Entry>,
+    /// The hash under which the contact of a [`FeedItem::Customer`] is stored.
+    pub contact: Option<CustomerNumber>,
+    /// The contact update, survey response or order that the event refers to, unless it is erased.
+    pub update: Option<ContactUpdateRecord>,
 }
 
 impl Paged for FeedRecord {
     fn text_bytes(&self) -> usize {
-        self.entry.as_ref().map_or(0, Paged::text_bytes)
+        let changed = |change: &ConversationChange| match change {
+            ConversationChange::Attributes(values) => value_bytes(values),
+            ConversationChange::Tags(tags) => tags.iter().map(String::len).sum(),
+            ConversationChange::Disposition(Some(text)) | ConversationChange::Callback(Some(text)) => text.len(),
+            _ => 0,
+        };
+        match (&self.item, self.update.as_ref().map(|record| &record.update)) {
+            (FeedItem::Updated { changes, .. }, _) => changes.iter().map(changed).sum(),
+            (_, Some(ContactUpdate::Fields(values))) => value_bytes(values),
+            (_, Some(ContactUpdate::Feedback(feedback))) => match &feedback.kind {
+                FeedbackKind::Survey { comments, .. } => comments.values().map(String::len).sum(),
+                FeedbackKind::Order { id, .. } => id.len(),
+            },
+            _ => self.entry.as_ref().map_or(0, Paged::text_bytes),
+        }
     }
+}
+
+fn value_bytes(values: &BTreeMap<String, Option<Value>>) -> usize {
+    let bytes = |(name, value): (&String, &Option<Value>)| match value {
+        Some(Value::Text(text)) => name.len() + text.len(),
+        _ => name.len(),
+    };
+    values.iter().map(bytes).sum()
 }
 
 impl Feed {
@@ -68,8 +99,8 @@ impl Feed {
 
 /// Decodes a stored feed event and fills in its personal data. That data is stored separately so that it can be erased.
 fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedRecord, EngineError> {
-    let (at_ms, mut item, contact): (Millis, FeedItem, Option<CustomerNumber>) = read_plain(row).map_err(internal)?;
-    let mut entry = None;
+    let (at_ms, mut item, data): FeedRow = read_plain(row).map_err(internal)?;
+    let (mut entry, mut contact, mut update) = (None, None, None);
     match &mut item {
         FeedItem::Entry { conversation, seq } | FeedItem::Redacted { conversation, seq } => {
             entry = replica.entry(*conversation, *seq)?;
@@ -81,8 +112,24 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
             *customer = view.map_or_else(|| customer.clone(), |view| view.customer);
         }
         FeedItem::Customer { customer } => {
-            let id = contact.map(|number| replica.contacts().whose(number)).transpose();
-            *customer = id.map_err(internal)?.flatten().unwrap_or_else(|| customer.clone());
+            if let Some(FeedData::Contact(number, index, place)) = data {
+                contact = Some(number);
+                if let Some(id) = replica.contacts().whose(number).map_err(internal)? {
+                    *customer = id;
+                }
+                if let Some(row) = replica.get(CUSTOMERS, &fact_key(replica.tenant, number, index, place))? {
+                    update = replica.decryptor.open::<ContactUpdateRecord>(&row).map_err(internal)?;
+                }
+            }
+        }
+        FeedItem::Updated { conversation, changes } => {
+            if data.is_some() || replica.keys().is_erased(*conversation) {
+                *changes = decrypt(replica, *conversation, data)?.unwrap_or_default();
+            }
+            apply_redactions(replica, *conversation, changes)?;
+        }
+        FeedItem::Survey { conversation } | FeedItem::Order { conversation } => {
+            update = decrypt(replica, *conversation, data)?;
         }
         _ => {}
     }
@@ -91,7 +138,40 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
         at_ms,
         item,
         entry,
+        contact,
+        update,
     })
+}
+
+fn decrypt<T: DeserializeOwned>(
+    replica: &Replica<'_>,
+    id: ConversationId,
+    data: Option<FeedData>,
+) -> Result<Option<T>, EngineError> {
+    match data {
+        Some(FeedData::Encrypted(row)) => replica.decryptor.decrypt_for(id, &row).map_err(internal),
+        _ => Ok(None),
+    }
+}
+
+/// Replaces the attribute values in `changes` with the current ones if the conversation has a redaction, because an
+/// earlier value may contain the redacted text.
+fn apply_redactions(
+    replica: &Replica<'_>,
+    id: ConversationId,
+    changes: &mut [ConversationChange],
+) -> Result<(), EngineError> {
+    for change in changes {
+        if let ConversationChange::Attributes(values) = change
+            && replica.keys().has_redactions(id)
+        {
+            let view = replica.conversation(id)?;
+            for (name, value) in values {
+                *value = view.as_ref().and_then(|view| view.attributes.get(name).cloned());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns a page of the audit log, one JSON line per record.

@@ -15,8 +15,8 @@ use protocol::access::RightsVersion;
 use routing::command::Command;
 use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::event::{
-    AgentItem, AgentItemKind, ClosedConversation, ConversationView, Entry, EntryKind, Event, Phase, Receipt,
-    TenantEvent,
+    AgentItem, AgentItemKind, ClosedConversation, ConversationChange, ConversationView, Entry, EntryKind, Event, Phase,
+    Receipt, TenantEvent,
 };
 use routing::feed::FeedItem;
 use routing::files::{StoredFile, parts};
@@ -30,10 +30,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::applied_events::EventFeed;
 use super::log_codec;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, PRESENCES,
-    REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, entry_key, fact_key,
-    feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key, report_key, resource_key,
-    visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData,
+    FeedRow, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key,
+    entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key, report_key,
+    resource_key, visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -151,7 +151,7 @@ pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut E
     writing.events(events, index);
     writing.customers(events, index);
     writing.feedback(events);
-    writing.feed(events);
+    writing.feed(events, index);
     writing.rows
 }
 
@@ -375,34 +375,54 @@ impl RowWriter<'_> {
     }
 
     /// Appends `events` to their tenants' event feeds. Rows are numbered consecutively, ending at each tenant's latest
-    /// event number. Customer IDs are removed, because these rows are not encrypted.
-    fn feed(&mut self, events: &[TenantEvent]) {
-        let items = events.iter();
-        let items: Vec<_> = items
-            .filter_map(|told| Some((told.tenant, FeedItem::of(&told.event)?)))
+    /// event number.
+    fn feed(&mut self, events: &[TenantEvent], index: u64) {
+        let items: Vec<_> = (0..)
+            .zip(events)
+            .filter_map(|(place, source)| Some((place, source, FeedItem::of(&source.event)?)))
             .collect();
         let mut after: BTreeMap<TenantId, u64> = BTreeMap::new();
-        for (tenant, _) in &items {
-            let last = || self.state.tenant(*tenant).map_or(0, |tenant| tenant.feed().1);
-            let after = after.entry(*tenant).or_insert_with(last);
+        for (_, source, _) in &items {
+            let last = || self.state.tenant(source.tenant).map_or(0, |tenant| tenant.feed().1);
+            let after = after.entry(source.tenant).or_insert_with(last);
             *after = after.saturating_sub(1);
         }
-        for (tenant, mut item) in items {
-            let number = after.entry(tenant).or_default();
+        for (place, source, mut item) in items {
+            let number = after.entry(source.tenant).or_default();
             *number += 1;
-            let key = feed_key(tenant, *number);
-            let mut of = None;
-            match &mut item {
-                FeedItem::Started { customer, .. } => customer.0.clear(),
-                FeedItem::Customer { customer } => {
-                    let tenant = self.state.tenant(tenant);
-                    of = tenant.map(|tenant| tenant.keys().customer(customer));
-                    customer.0.clear();
-                }
-                _ => {}
-            }
-            self.put(FEED, key, Some(plain(&(self.state.at_ms(), item, of))));
+            let data = self.take_personal_data(source, &mut item, (index, place));
+            let row: FeedRow = (self.state.at_ms(), item, data);
+            self.put(FEED, feed_key(source.tenant, *number), Some(plain(&row)));
         }
+    }
+
+    /// Removes the personal data from the feed item for `source`, because feed rows are not encrypted.
+    fn take_personal_data(
+        &mut self,
+        source: &TenantEvent,
+        item: &mut FeedItem,
+        (index, place): (u64, u32),
+    ) -> Option<FeedData> {
+        let tenant = source.tenant;
+        let encrypted = match (item, &source.event) {
+            (FeedItem::Started { customer, .. }, _) => {
+                customer.0.clear();
+                None
+            }
+            (FeedItem::Customer { customer }, _) => {
+                let number = self.state.tenant(tenant).map(|of| of.keys().customer(customer));
+                customer.0.clear();
+                return number.map(|number| FeedData::Contact(number, index, place));
+            }
+            (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(ConversationChange::is_personal) => {
+                self.encrypt(tenant, KeyPath::conversation(*conversation), &std::mem::take(changes))
+            }
+            (FeedItem::Survey { conversation } | FeedItem::Order { conversation }, Event::Customer(fact)) => {
+                self.encrypt(tenant, KeyPath::conversation(*conversation), fact)
+            }
+            _ => None,
+        };
+        encrypted.map(|row| FeedData::Encrypted(row.to_vec()))
     }
 }
 

@@ -23,12 +23,13 @@ use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
+use routing::feed::FeedItem;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
 use routing::keys::{CustomerNumber, KeyPath, Keys, Seed, Slot};
 use routing::resources::ResourceId;
 use runtime::limits::CIPHER_CACHE_MAX;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// The append-only table of transcripts. It maps `(tenant, conversation, seq)` to an entry.
 pub const ENTRIES: u8 = RUN_TABLES_FROM;
@@ -41,7 +42,7 @@ pub const PRESENCES: u8 = 3;
 /// The table of KPIs. It maps `(tenant, interval, log index, position in the entry)` to a [`routing::report::RowKey`]
 /// and its metrics. Rows with the same `RowKey` are summed.
 pub const REPORTS: u8 = 4;
-/// The append-only table of event feeds. It maps `(tenant, number)` to an event and its time.
+/// The append-only table of event feeds. It maps `(tenant, number)` to a [`FeedRow`].
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
 /// The table of configuration resources. It maps `(tenant, kind, name, version)` to the content of that version of the
 /// resource.
@@ -70,6 +71,18 @@ pub const DERIVED: u8 = 22;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
+
+/// A row of [`FEED`]: the event's time, its item without personal data, and where to find that data.
+pub type FeedRow = (Millis, FeedItem, Option<FeedData>);
+
+/// The personal data of a feed item, in a form that an erasure makes unreadable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedData {
+    /// A contact update in [`CUSTOMERS`], given by the arguments of [`fact_key`].
+    Contact(CustomerNumber, u64, u32),
+    /// A conversation's changes or feedback, encrypted like a row with the conversation's key.
+    Encrypted(Vec<u8>),
+}
 
 /// Returns a conversation's key in [`CLOSED`]. It is also the prefix of the keys of its transcript entries.
 pub fn conversation_key(tenant: TenantId, conversation: ConversationId) -> Vec<u8> {

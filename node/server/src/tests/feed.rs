@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use routing::command::{Command, Principal, Value as Stored};
+use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
+use routing::ids::CustomerId;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, TestNode, agent, customer};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 async fn read(rig: &TestNode, query: &str) -> Value {
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/feed?{query}");
@@ -27,20 +30,24 @@ async fn events_are_returned_once_and_in_order() {
 
     let after = before["next"].as_str().unwrap();
     let all = read(&rig, &format!("after={after}")).await;
+    let mut listed = types(&all);
+    assert_eq!(listed[1], "conversation.updated");
+    let count = listed.len();
+    listed.retain(|kind| *kind != "conversation.updated");
     let expected = [
         "conversation.started",
         "agent.presence",
         "conversation.joined",
         "conversation.message",
     ];
-    assert_eq!(types(&all), expected);
-    let said = &all["events"][3];
+    assert_eq!(listed, expected);
+    let said = &all["events"][count - 1];
     assert_eq!((&said["specversion"], &said["subject"]), (&json!("1.0"), &json!(id)));
     assert_eq!(said["data"]["content"]["body"]["text"], "On its way.");
 
-    let cursor = all["events"][1]["id"].as_str().unwrap();
+    let cursor = all["events"][count - 3]["id"].as_str().unwrap();
     let rest = read(&rig, &format!("after={cursor}&limit=1")).await;
-    assert_eq!(rest["events"], json!([all["events"][2]]));
+    assert_eq!(rest["events"], json!([all["events"][count - 2]]));
     let rest = read(&rig, &format!("after={}", rest["next"].as_str().unwrap())).await;
     assert_eq!(rest["events"], json!([said]));
     let agents = read(&rig, &format!("after={after}&types=agent,conversation.mess")).await;
@@ -85,4 +92,80 @@ async fn expired_cursor_error_names_the_oldest_cursor() {
     }
     let all = rig.get(&path("latest"), &customer("ann")).await;
     assert_eq!(all.status, 403, "customers cannot read the feed");
+}
+
+#[tokio::test]
+async fn events_carry_the_new_values_until_they_are_erased() {
+    let rig = crate::tests::rig().await;
+    let (id, epoch) = rig.assigned_conversation().await;
+    let conversation = id.parse().unwrap();
+    let latest = read(&rig, "after=latest").await;
+    let query = format!("after={}", latest["next"].as_str().unwrap());
+    let values = [("pet".to_owned(), Some(Stored::Text("okapi".to_owned())))];
+    let attributes = values.clone().into();
+    rig.run(
+        OWN_TENANT,
+        Command::SetAttributes {
+            conversation,
+            attributes,
+        },
+    );
+    let kind = FeedbackKind::Order {
+        id: "okapi-1".to_owned(),
+        thousandths: 12_500,
+        currency: "EUR".to_owned(),
+    };
+    let order = ContactUpdate::Feedback(Box::new(Feedback {
+        conversation,
+        agent: None,
+        kind,
+    }));
+    let updates = [ContactUpdate::Fields(values.into()), order].map(|update| (CustomerId("ann".to_owned()), update));
+    let by = Principal::Admin("crm".to_owned());
+    rig.run(
+        OWN_TENANT,
+        Command::UpdateContacts {
+            updates: updates.into(),
+            by,
+        },
+    );
+
+    let page = read(&rig, &query).await;
+    assert_eq!(
+        types(&page),
+        [
+            "conversation.updated",
+            "customer.changed",
+            "conversation.order_recorded"
+        ]
+    );
+    let data = |position: usize| &page["events"][position]["data"];
+    assert_eq!(data(0)["changes"], json!({ "attributes": { "pet": "okapi" } }));
+    assert_eq!(data(1)["fields"], json!({ "pet": "okapi" }));
+    assert_eq!(
+        (&data(2)["order"], &data(2)["total"]),
+        (&json!("okapi-1"), &json!(12.5))
+    );
+
+    let (path, body) = (format!("/v1/conversations/{id}"), json!({ "epoch": epoch }));
+    rig.post(&format!("{path}/close"), &agent("aiko"), body.clone())
+        .await
+        .ok();
+    rig.post(&format!("{path}/wrap-up/finish"), &agent("aiko"), body).await;
+    let updates = read(&rig, &format!("{query}&types=conversation.updated")).await;
+    let closed = &updates["events"].as_array().unwrap().last().unwrap()["data"]["changes"];
+    assert_eq!(
+        (&closed["phase"], closed.get("agent")),
+        (&json!("closed"), Some(&Value::Null))
+    );
+
+    rig.call("DELETE", "/v1/contacts/ann", &supervisor(), json!(null))
+        .await
+        .ok();
+    let erased = read(&rig, &query).await;
+    assert!(!erased.to_string().contains("okapi"), "{erased}");
+    assert_eq!(erased["events"][0]["data"]["changes"], Value::Null);
+    let last = erased["events"].as_array().unwrap().last().unwrap();
+    assert_eq!(last["type"], "customer.erased");
+    assert_eq!(last["data"]["contact_key"], data(1)["contact_key"]);
 }

@@ -88,6 +88,10 @@ pub(crate) fn erase_listed(
     if !customers.is_empty() {
         change(d, KeyChange::Customers(customers.to_vec()));
     }
+    for customer in customers {
+        let number = d.stored().keys.customer(customer);
+        d.emit(Event::CustomerErased { number });
+    }
     Ok(d.receipt())
 }
 

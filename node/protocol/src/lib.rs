@@ -25,6 +25,7 @@ pub mod attribute;
 pub mod bridge;
 pub mod conversation;
 pub mod frames;
+pub mod import;
 pub mod limits;
 pub mod login;
 pub mod status;

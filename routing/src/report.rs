@@ -21,10 +21,12 @@
 
 mod formulas;
 mod histogram;
+mod load;
 mod metrics;
 
 pub use formulas::{ATTENTION_ONE, Ratio, jain_index};
 pub use histogram::Histogram;
+pub use load::{FinishedWait, LONGEST_WAITS, Load};
 pub use metrics::{AgentTime, Metrics, Visits, Work};
 
 use std::sync::Arc;
@@ -80,6 +82,25 @@ pub enum Subject {
     Customers {
         /// The channel of the counted conversations.
         channel: Arc<Channel>,
+    },
+    /// The conversations that started in the interval and have a tag. The tag's metrics are the sum of its rows less
+    /// the sum of its retracted rows ([`Metrics::subtract`]).
+    Tag {
+        /// The tag's name.
+        tag: String,
+        /// The conversations' last queue.
+        queue: Option<QueueId>,
+        /// The channel of the counted conversations.
+        channel: Arc<Channel>,
+        /// Whether the row takes back earlier metrics, because a conversation changed or lost the tag.
+        retracted: bool,
+    },
+    /// When the conversations that started in the interval waited and were served. Only [`Metrics::load`] is filled in.
+    Load {
+        /// The first queue that the conversations entered.
+        queue: QueueId,
+        /// The hour, counted from the start of the interval, that the row covers. It bounds the size of a row.
+        hour: u8,
     },
 }
 

@@ -38,7 +38,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
-pub use report::WaitingClass;
+pub use report::{RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
 pub use rows::tenant::Tenant;

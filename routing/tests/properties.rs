@@ -19,7 +19,7 @@ use routing::ids::{AgentId, Channel, ConversationId, Millis, TenantId};
 use routing::invariants::{self, History};
 use routing::queue_manager::{Decision, DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
-use routing::report::{Metrics, RowKey};
+use routing::report::{Metrics, RowKey, Subject};
 use routing::state::{State, Tenant};
 use routing::view::Views;
 
@@ -360,6 +360,19 @@ impl World {
         for (key, figures) in self.tenant().report() {
             counted.entry(key.clone()).or_default().add(figures);
         }
+        // Whatever happened, no tag may have lost more than it gained.
+        for (key, lost) in &counted {
+            let mut key = key.clone();
+            if let Subject::Tag { retracted, .. } = &mut key.subject
+                && std::mem::take(retracted)
+            {
+                let gained = &counted[&key];
+                let lost = lost.visits.list().chain(lost.work.list());
+                let mut pairs = lost.zip(gained.visits.list().chain(gained.work.list()));
+                assert!(pairs.all(|(lost, gained)| lost <= gained), "{key:?}");
+            }
+        }
+        counted.retain(|key, _| !matches!(key.subject, Subject::Tag { .. } | Subject::Load { .. }));
         self.report.end(self.state.at_ms());
         naive_report::compare(&self.report, &counted);
     }

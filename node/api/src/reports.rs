@@ -1,6 +1,7 @@
 //! Historical and real-time reports for supervisors. [`crate::admin::reports`] serves the same reports to
 //! administrators.
 
+pub mod calendar;
 pub mod feedback;
 mod history;
 pub mod intraday;
@@ -8,7 +9,6 @@ pub mod replay;
 pub mod wallboard;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use axum::extract::State;
@@ -16,8 +16,9 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams, moment};
-use engine::reports::{Grouping, ReportLine, ReportQuery};
+use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
+use jiff::tz::TimeZone;
 use protocol::access::{Identity, Permission, QueueScope};
 use protocol::limits::JSON_WHOLE_MAX;
 use routing::ids::{AgentId, Channel, Millis, QueueId};
@@ -29,6 +30,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use self::calendar::CalendarInterval;
 use self::feedback::{FeedbackReport, FeedbackReportParams};
 use self::intraday::{IntradayParams, IntradayReport};
 use self::replay::{ReplayRequest, ReplayResponse};
@@ -61,15 +63,21 @@ pub struct ReportParams {
     /// this time.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// A comma-separated list of dimensions to group by: `interval`, `queue`, `agent` or `channel`. If omitted, the
-    /// report has a single row.
+    /// A comma-separated list of dimensions to group by: `interval`, `queue`, `agent`, `channel`, `team` or `tag`. If
+    /// omitted, the report has a single row.
     #[param(
         example = "queue,interval",
-        pattern = "^((interval|queue|agent|channel|tenant)(,|$))*$"
+        pattern = "^((interval|queue|agent|channel|team|tag|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
-    /// The number of 15-minute intervals to combine into each row when grouping by `interval`. Use 4 for hours or 96
-    /// for days. Defaults to 1.
+    /// Groups the report by `hour`, `day`, `week` or `month` in `time_zone`. Weeks start on Monday.
+    #[param(inline)]
+    pub interval: Option<CalendarInterval>,
+    /// The IANA time zone of `interval` and of each row's `interval_start`. Defaults to UTC.
+    #[param(example = "Asia/Tokyo")]
+    pub time_zone: Option<String>,
+    /// The number of 15-minute intervals to combine into each row when `by` includes `interval`. Defaults to 1. It
+    /// cannot be combined with the `interval` parameter.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
     pub intervals: Option<NonZeroU16>,
     /// Limits the report to this queue.
@@ -79,6 +87,10 @@ pub struct ReportParams {
     /// Limits the report to this channel.
     #[param(value_type = Option<String>)]
     pub channel: Option<Channel>,
+    /// Limits the report to this team's members or, in a report about queues or tags, to its queues.
+    pub team: Option<String>,
+    /// Limits the report to the conversations with this tag. A report cannot group or filter by both tags and agents.
+    pub tag: Option<String>,
     /// The response format, `json` or `csv`. If omitted, the response is JSON unless the request has
     /// `Accept: text/csv`.
     #[param(example = "csv", pattern = "^(json|csv)$")]
@@ -89,15 +101,17 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
     let mut grouping = Grouping::default();
     for word in by.split(',').map(str::trim).filter(|word| !word.is_empty()) {
         match word {
-            "interval" => grouping.quarter = true,
+            "interval" => grouping.interval = true,
             "queue" => grouping.queue = true,
             "agent" => grouping.agent = true,
             "channel" => grouping.channel = true,
+            "team" => grouping.team = true,
+            "tag" => grouping.tag = true,
             // A report always covers a single tenant.
             "tenant" => {}
             other => {
                 let detail =
-                    format!("unknown dimension `{other}` in `by`; use interval, queue, agent, channel or tenant");
+                    format!("unknown dimension `{other}` in `by`; use interval, queue, agent, channel, team or tag");
                 return Err(Problem::bad_request("bad_parameter", detail));
             }
         }
@@ -106,22 +120,37 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
 }
 
 impl ReportParams {
-    fn question(&self) -> Result<ReportQuery, Problem> {
+    fn question(&self, zone: &TimeZone) -> Result<ReportQuery, Problem> {
         let no = |detail: &str| Err(Problem::bad_request("bad_parameter", detail));
         if self.from_ms >= self.until_ms {
             return no("the time range is empty: `from_ms` must be before `until_ms`");
         }
+        let intervals = match (self.interval, self.intervals) {
+            (Some(_), Some(_)) => return no("`interval` and `intervals` cannot be combined; choose one"),
+            (Some(unit), None) => {
+                Intervals::StartingAt(unit.starts(zone, quarter_hour_of(self.from_ms), self.until_ms)?)
+            }
+            (None, quarters) => Intervals::Fixed(quarters.map_or(1, NonZeroU16::get)),
+        };
+        let mut by = grouping(self.by.as_deref().unwrap_or_default())?;
+        by.interval |= self.interval.is_some();
         let question = ReportQuery {
             from_ms: self.from_ms,
             until_ms: self.until_ms,
-            by: grouping(self.by.as_deref().unwrap_or_default())?,
+            by,
+            intervals,
             queue: self.queue,
             agent: self.agent,
             channel: self.channel.clone(),
+            team: self.team.clone(),
+            tag: self.tag.clone(),
             scope: QueueScope::All,
         };
         if question.is_of_agents() && question.is_of_queues() {
             return no("a report cannot group or filter by both queues and agents; choose one");
+        }
+        if question.is_of_agents() && question.is_of_tags() {
+            return no("a report cannot group or filter by both tags and agents; choose one");
         }
         Ok(question)
     }
@@ -151,18 +180,6 @@ fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     }
 }
 
-/// Combines 15-minute report rows into longer intervals by summing them. The intervals are `step_ms` long and start at
-/// `from_ms`.
-fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
-    let mut steps = BTreeMap::new();
-    for mut line in lines {
-        line.key.quarter_ms = line.key.quarter_ms.map(|at_ms| at_ms - (at_ms - from_ms) % step_ms);
-        let add = |step: &mut ReportLine| step.figures.add(&line.figures);
-        steps.entry(line.key.clone()).and_modify(add).or_insert(line);
-    }
-    steps.into_values().collect()
-}
-
 /// Builds a tenant's report as a JSON or CSV response.
 pub(crate) async fn build_report(
     state: &AppState,
@@ -170,16 +187,22 @@ pub(crate) async fn build_report(
     params: &ReportParams,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
-    let (mut question, csv) = (params.question()?, params.wants_csv(headers)?);
+    let zone = calendar::time_zone(params.time_zone.as_deref())?;
+    let (mut question, csv) = (params.question(&zone)?, params.wants_csv(headers)?);
     // People can read their own metrics even if they belong to no queue.
     if params.agent.is_none() || params.agent != identity.agent() {
         question.scope = identity.queues.clone();
     }
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
     let lines = state.query(identity.tenant, query::Report(question)).await?;
-    let intervals = params.intervals.map_or(1, NonZeroU16::get);
-    let lines = aggregate_intervals(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
-    let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
+    let row = |line: &ReportLine| ReportRow {
+        interval_start: line
+            .key
+            .interval_ms
+            .and_then(|at_ms| calendar::local_time(&zone, at_ms)),
+        ..ReportRow::from(line)
+    };
+    let rows: Vec<ReportRow> = lines.iter().map(row).collect();
     if !csv {
         let report = Report {
             from_ms,
@@ -255,8 +278,8 @@ pub(crate) async fn live_report(state: &AppState, identity: &Identity) -> Reply<
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor and `agent` is not their own ID. Returns `bad_parameter` if
-/// the time range is empty, `by` or `format` is invalid, or the request combines queues and agents. Returns `too_large`
-/// if the report exceeds its row limit.
+/// the time range is empty, `by`, `time_zone` or `format` is invalid, or the request combines agents with queues or
+/// tags. Returns `unknown_resource` if the team does not exist, and `too_large` if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
@@ -310,7 +333,7 @@ pub async fn own_wallboard(State(state): State<AppState>, Caller(identity): Call
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty or longer
-/// than 25 hours, and `too_large` if it contains too many records.
+/// than 25 hours.
 #[utoipa::path(
     get, path = "/v1/reports/intraday", tag = "reports", params(IntradayParams),
     responses((status = 200, body = IntradayReport)),
@@ -413,7 +436,7 @@ mod tests {
         assert_eq!((back[1].arrived, back[1].service_level), (100, Some(0.7778)));
         let nothing = String::from_utf8(to_csv(&[]).expect("rows serialize")).expect("text");
         assert_eq!(nothing.lines().count(), 1);
-        assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,service_level,"));
+        assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,team,tag,interval_start,service_level,"));
     }
 
     #[test]
@@ -452,7 +475,7 @@ mod tests {
     #[test]
     fn grouping_rejects_unknown_dimensions() {
         let both = grouping("queue, interval").expect("valid dimensions");
-        assert!(both.queue && both.quarter && !both.agent);
+        assert!(both.queue && both.interval && !both.agent);
         assert!(grouping("queue,day").is_err());
     }
 }

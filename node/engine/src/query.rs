@@ -21,6 +21,7 @@ pub mod customers;
 mod evicted;
 pub mod feedback;
 mod files;
+mod kpis;
 mod leader;
 mod logs;
 mod page;
@@ -48,6 +49,7 @@ use serde::{Deserialize, Serialize};
 
 use self::customers::Profile;
 use self::feedback::FeedbackPage;
+use crate::reports::intraday::IntradayData;
 use crate::reports::wallboard::WallboardSnapshot;
 use crate::reports::{LiveReport, ReportLine};
 
@@ -58,6 +60,7 @@ pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
 pub use crate::query::evicted::*;
 pub use crate::query::files::*;
+pub use crate::query::kpis::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
 pub use crate::query::page::*;
@@ -253,6 +256,8 @@ queries! {
         Feed: Plain -> FeedPage,
         AuditLog: Plain -> Vec<String>,
         Report: Scan -> Vec<ReportLine>,
+        Intraday: Scan -> Box<IntradayData>,
+        PresencesAt: Scan -> Vec<(AgentId, Millis, Presence)>,
         LiveMetrics: Plain -> Box<LiveReport>,
         Wallboard: Plain -> Box<WallboardSnapshot>,
         Feedback: Plain -> FeedbackPage,

@@ -32,7 +32,7 @@ pub const FOLLOWED_MAX: usize = 256;
 /// fewer rows than requested.
 pub const PAGE_TEXT_BYTES: usize = 256 << 10;
 /// The maximum number of rows in a report.
-pub const REPORT_LINES_MAX: usize = 5_000;
+pub const REPORT_LINES_MAX: usize = 10_000;
 /// How long the data for a wallboard (live queue dashboard) is cached. It is slightly shorter than the dashboard's
 /// polling interval of one second.
 pub const WALLBOARD_CACHE_TTL: Duration = Duration::from_millis(900);
@@ -42,8 +42,8 @@ pub const WALLBOARD_AGENTS_MAX: usize = 5_000;
 pub const WALLBOARD_LONGEST_WAITS: usize = 10;
 /// The longest period of an intraday report, in hours. A day has 25 hours when daylight saving time ends.
 pub const DAY_HOURS_MAX: u64 = 25;
-/// The number of longest waits listed in an intraday report.
-pub const DAY_LONGEST: usize = 50;
+/// How many of each queue's oldest waiting conversations an intraday report considers for its longest waits.
+pub const DAY_WAITING_MAX: usize = 1_000;
 /// How far a report looks back before its start time to find each agent's initial status, in milliseconds.
 pub const PRESENCES_BEFORE_MS: u64 = 31 * 86_400_000;
 /// The longest period of recorded traffic that a node replays, in hours.
@@ -67,7 +67,7 @@ pub const ORDERS_MAX: usize = 20;
 pub const ORDER_CONVERSATIONS_MAX: usize = 20;
 /// The maximum monetary total of a customer's order, in any currency.
 pub const ORDER_TOTAL_MAX: f64 = 1e9;
-/// The maximum number of stored rows that one report may scan.
+/// The maximum number of stored rows that a feedback report or a replay may scan.
 pub const REPORT_ROWS_READ_MAX: usize = 500_000;
 /// The number of stored rows that a report reads per batch.
 pub const REPORT_PAGE: usize = 1_000;

@@ -2,7 +2,6 @@
 
 use clap::{Args, ValueEnum};
 use reqwest::Method;
-use routing::ids::Millis;
 
 use super::admin::{Admin, AdminArgs, read};
 use super::replay::moment;
@@ -37,14 +36,26 @@ pub(super) struct ReportArgs {
     /// End of the period, in the same format as `--from`. `0s` means now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
     to: String,
-    /// Comma-separated dimensions to group rows by: `interval`, `queue`, `agent` or `channel`
+    /// Comma-separated dimensions to group rows by: `interval`, `queue`, `agent`, `channel`, `team` or `tag`
     #[arg(long, value_name = "WORDS", default_value = "queue")]
     by: String,
+    /// Group rows by this unit of local time. Weeks start on Monday
+    #[arg(long, value_name = "UNIT", value_parser = ["hour", "day", "week", "month"])]
+    interval: Option<String>,
+    /// IANA time zone of the intervals, such as `Asia/Tokyo`. The default is UTC
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+    /// Report only this team's members or, when grouping by queue or tag, its queues
+    #[arg(long, value_name = "NAME")]
+    team: Option<String>,
+    /// Report only the conversations with this tag
+    #[arg(long, value_name = "NAME")]
+    tag: Option<String>,
     /// Output format
     #[arg(long, value_enum, default_value = "table")]
     format: Format,
     /// Report the current 15-minute interval and the previous four, along with waiting conversations and agent presence
-    #[arg(long, conflicts_with_all = ["from", "to", "by"])]
+    #[arg(long, conflicts_with_all = ["from", "to", "by", "interval", "time_zone", "team", "tag"])]
     live: bool,
     #[command(flatten)]
     admin: AdminArgs,
@@ -84,7 +95,19 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
             args.by
         )));
     }
-    let path = format!("{base}?from_ms={from_ms}&until_ms={until_ms}&by={by}");
+    let mut path = format!("{base}?from_ms={from_ms}&until_ms={until_ms}&by={by}");
+    let options = [
+        ("interval", &args.interval),
+        ("time_zone", &args.time_zone),
+        ("team", &args.team),
+        ("tag", &args.tag),
+    ];
+    for (name, value) in options {
+        if let Some(value) = value {
+            let value: String = form_urlencoded::byte_serialize(value.as_bytes()).collect();
+            path.push_str(&format!("&{name}={value}"));
+        }
+    }
     let answer = admin.call(Method::GET, &path, None).await?;
     if matches!(args.format, Format::Json) {
         return print_json(&answer);
@@ -105,8 +128,8 @@ fn print(rows: &[ReportRow], format: Format) -> Result<(), CliError> {
 }
 
 const HEADERS: [&str; 16] = [
-    "INTERVAL (UTC)",
-    "QUEUE/AGENT",
+    "INTERVAL",
+    "GROUP",
     "CHANNEL",
     "OFFERED",
     "ANSWERED",
@@ -140,9 +163,17 @@ fn line(row: &ReportRow) -> Vec<String> {
         .clone()
         .or_else(|| row.queue.clone())
         .or_else(|| row.agent.clone());
+    let group: Vec<String> = [row.team.clone(), row.tag.clone(), subject]
+        .into_iter()
+        .flatten()
+        .collect();
     vec![
-        row.interval_ms.map_or_else(|| "all".to_owned(), clock),
-        subject.unwrap_or_else(|| "all".to_owned()),
+        row.interval_start.clone().unwrap_or_else(|| "all".to_owned()),
+        if group.is_empty() {
+            "all".to_owned()
+        } else {
+            group.join(" / ")
+        },
         row.channel.clone().unwrap_or_else(|| "all".to_owned()),
         row.offered.to_string(),
         row.answered.to_string(),
@@ -158,14 +189,6 @@ fn line(row: &ReportRow) -> Vec<String> {
         percent(row.first_contact_resolution),
         percent(row.satisfaction),
     ]
-}
-
-fn clock(at_ms: Millis) -> String {
-    let at = time::OffsetDateTime::from_unix_timestamp((at_ms / 1_000) as i64);
-    at.map_or_else(
-        |_| at_ms.to_string(),
-        |at| format!("{} {:02}:{:02}", at.date(), at.hour(), at.minute()),
-    )
 }
 
 fn waiting(live: &LiveBody) -> String {
@@ -208,7 +231,7 @@ mod tests {
     fn table_shows_values_and_dashes_for_missing_data() {
         let row = ReportRow {
             name: Some("support".to_owned()),
-            interval_ms: Some(900_000),
+            interval_start: Some("1970-01-01T09:15:00+09:00".to_owned()),
             offered: 100,
             answered: 90,
             service_level: Some(0.7778),
@@ -217,7 +240,7 @@ mod tests {
         };
         let text = render(&[row]);
         let line = text.lines().nth(1).expect("a line");
-        for part in ["1970-01-01 00:15", "support", "100", "77.8 %", "12.3 s", "–"] {
+        for part in ["1970-01-01T09:15:00+09:00", "support", "100", "77.8 %", "12.3 s", "–"] {
             assert!(line.contains(part), "{part}: {line}");
         }
         assert_eq!(render(&[]), "no activity in this period");

@@ -132,7 +132,7 @@ fn add_row_keys(all: &mut Description) {
         (tables::FILES, tables::file_key(TENANT, file)),
         (tables::FILE_PARTS, tables::part_key(TENANT, file, 5)),
         (tables::PRESENCES, tables::presence_key(TENANT, 5, AgentId(6), 7)),
-        (tables::REPORTS, tables::report_key(TENANT, 5, 6, 7)),
+        (tables::REPORTS, tables::report_key(TENANT, 4, 5, 6, 7)),
         (tables::REPLACEMENTS, tables::replacement_key(TENANT, conversation, 5)),
         (tables::STORED_FILES, tables::child_key(TENANT, conversation, 4)),
         (tables::DERIVED, tables::child_key(TENANT, conversation, 3)),

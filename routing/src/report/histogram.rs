@@ -1,7 +1,5 @@
 //! A mergeable histogram of durations with logarithmic buckets.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 /// The number of buckets per power of two.
@@ -14,8 +12,9 @@ const STEPS_LOG2: u32 = STEPS.ilog2();
 /// overestimated by less than 12.5% and are never underestimated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
-    /// The count for each nonempty bucket, by bucket index.
-    classes: BTreeMap<u16, u64>,
+    /// The count for each nonempty bucket, sorted by bucket index. Long reports merge millions of buckets, which is
+    /// much faster in a vector than in a map.
+    classes: Vec<(u16, u64)>,
 }
 
 fn class(ms: u64) -> u16 {
@@ -42,19 +41,40 @@ fn upper_ms(class: u16) -> u64 {
 impl Histogram {
     /// Records one duration of `ms` milliseconds.
     pub fn record(&mut self, ms: u64) {
-        *self.classes.entry(class(ms)).or_default() += 1;
+        self.merge(&[(class(ms), 1)]);
     }
 
     /// Adds all the samples of `other` to this histogram.
     pub fn add(&mut self, other: &Self) {
-        for (class, n) in &other.classes {
-            *self.classes.entry(*class).or_default() += n;
+        self.merge(&other.classes);
+    }
+
+    fn merge(&mut self, classes: &[(u16, u64)]) {
+        let mut at = 0;
+        for &(class, n) in classes {
+            while self.classes.get(at).is_some_and(|own| own.0 < class) {
+                at += 1;
+            }
+            match self.classes.get_mut(at) {
+                Some(own) if own.0 == class => own.1 += n,
+                _ => self.classes.insert(at, (class, n)),
+            }
         }
+    }
+
+    /// Removes the samples of `other` from this histogram.
+    pub fn subtract(&mut self, other: &Self) {
+        self.classes.retain_mut(|(class, n)| {
+            if let Ok(at) = other.classes.binary_search_by_key(&*class, |theirs| theirs.0) {
+                *n = n.saturating_sub(other.classes[at].1);
+            }
+            *n > 0
+        });
     }
 
     /// Returns the total number of recorded durations.
     pub fn count(&self) -> u64 {
-        self.classes.values().sum()
+        self.classes.iter().map(|(_, n)| n).sum()
     }
 
     /// Returns whether no durations have been recorded.

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Histogram;
+use super::{Histogram, Load};
 
-/// Defines a struct of `u64` counters, along with its `add` and `list` methods. Generating them from one field list
-/// ensures that neither method misses a field.
+/// Defines a struct of `u64` counters, along with its `add`, `subtract` and `list` methods. Generating them from one
+/// field list ensures that no method misses a field.
 macro_rules! sums {
     ($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident,)+ }) => {
         $(#[$doc])*
@@ -18,6 +18,11 @@ macro_rules! sums {
             /// Adds each counter of `other` to the matching counter of `self`, saturating on overflow.
             pub fn add(&mut self, other: &Self) {
                 $(self.$field = self.$field.saturating_add(other.$field);)+
+            }
+
+            /// Subtracts each counter of `other` from the matching counter of `self`, stopping at 0.
+            pub fn subtract(&mut self, other: &Self) {
+                $(self.$field = self.$field.saturating_sub(other.$field);)+
             }
 
             /// Returns each counter as (field name, value), in declaration order.
@@ -200,6 +205,8 @@ pub struct Metrics {
     pub handle_times: Histogram,
     /// The distribution of the times from a conversation's start to its resolution.
     pub resolutions: Histogram,
+    /// The data of the intraday report.
+    pub load: Load,
 }
 
 impl Metrics {
@@ -213,5 +220,21 @@ impl Metrics {
         self.first_replies.add(&other.first_replies);
         self.handle_times.add(&other.handle_times);
         self.resolutions.add(&other.resolutions);
+        self.load.add(&other.load);
+    }
+
+    /// Takes back metrics that were added earlier, except for [`Self::load`].
+    ///
+    /// A maximum cannot be taken back, so the longest wait becomes an upper bound that the remaining waits allow.
+    pub fn subtract(&mut self, other: &Self) {
+        self.visits.subtract(&other.visits);
+        self.work.subtract(&other.work);
+        self.time.subtract(&other.time);
+        self.waits.subtract(&other.waits);
+        self.first_replies.subtract(&other.first_replies);
+        self.handle_times.subtract(&other.handle_times);
+        self.resolutions.subtract(&other.resolutions);
+        let answered_ms = self.waits.percentile_ms(100).unwrap_or(0);
+        self.wait_max_ms = self.wait_max_ms.min(answered_ms.max(self.visits.abandoned_wait_ms));
     }
 }

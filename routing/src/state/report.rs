@@ -10,6 +10,7 @@ mod leg;
 mod live;
 mod meter;
 mod repeats;
+mod tally;
 mod visit;
 mod waits;
 
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use leg::Leg;
-pub use live::WaitingClass;
+pub use live::{RecentReport, WaitingClass};
 pub(crate) use meter::Meter;
 pub(crate) use repeats::Resolutions;
 pub(crate) use waits::PackedWaits;
@@ -145,7 +146,8 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         let before = conversations.get(&id).map(|row| &**row);
         let mut row = after.get_mut(&id).and_then(Option::as_mut).map(Arc::make_mut);
         fold.visit(before, row.as_deref_mut());
-        fold.leg(before, row);
+        fold.leg(before, row.as_deref_mut());
+        fold.tally(before, row);
         fold.hold(before, after.get(&id).and_then(Option::as_deref));
     }
     for event in events.iter() {
@@ -194,6 +196,7 @@ fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
         || a.since_ms != b.since_ms
         || a.extras != b.extras
         || a.waits() != b.waits()
+        || tally::differs(a, b)
 }
 
 /// Returns the agents who are working on a conversation: the assignee, unless it is paused, and any consulting or

@@ -184,6 +184,9 @@ impl Runner {
                 Show::People => !trace::for_queue_manager(event),
                 Show::Decisions => false,
             };
+            if matches!(event, Event::ReportClosed { key, .. } if !has_counters(key)) {
+                continue;
+            }
             let row = matches!(event, Event::ReportClosed { .. });
             rows_left += usize::from(row && shown);
             if shown && (self.reports || !row) {
@@ -438,7 +441,7 @@ impl Runner {
                 }
             }
             "report" => {
-                for (key, figures) in tenant.report() {
+                for (key, figures) in tenant.report().filter(|(key, _)| has_counters(key)) {
                     writeln!(out, "{}", self.names.report(key, figures))?;
                 }
             }
@@ -626,4 +629,9 @@ impl goldenscript::Runner for Runner {
         }
         Ok(out)
     }
+}
+
+/// Returns whether a report row has counters that a trace can show.
+fn has_counters(key: &routing::report::RowKey) -> bool {
+    !matches!(key.subject, routing::report::Subject::Load { .. })
 }

@@ -580,6 +580,17 @@ impl Names {
                 format!("waits in {queue} {}", channel.0)
             }
             Subject::Customers { channel } => format!("customers {}", channel.0),
+            Subject::Tag {
+                tag,
+                queue,
+                channel,
+                retracted,
+            } => {
+                let queue = queue.map_or("no queue", |queue| self.q(queue));
+                let note = if *retracted { " (retracted)" } else { "" };
+                format!("tag {tag} in {queue} {}{note}", channel.0)
+            }
+            Subject::Load { queue, .. } => format!("load of {}", self.q(*queue)),
         };
         let mut line = format!("report of {subject} from {}:", time(key.quarter_ms));
         let sums = figures

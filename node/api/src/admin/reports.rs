@@ -35,8 +35,9 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// This is the admin equivalent of `GET /v1/reports`.
 ///
 /// # Errors
-/// Returns `bad_parameter` if the time range is empty, `by` or `format` is invalid, or the request combines queues and
-/// agents. Returns `too_large` if the report exceeds its row limit.
+/// Returns `bad_parameter` if the time range is empty, `by`, `time_zone` or `format` is invalid, or the request
+/// combines agents with queues or tags. Returns `unknown_resource` if the team does not exist, and `too_large` if the
+/// report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ReportParams),
@@ -99,8 +100,7 @@ pub async fn tenant_wallboard(
 /// This is the admin equivalent of `GET /v1/reports/intraday`.
 ///
 /// # Errors
-/// Returns `bad_parameter` if the time range is empty or longer than 25 hours, and `too_large` if it contains too many
-/// records.
+/// Returns `bad_parameter` if the time range is empty or longer than 25 hours.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/intraday", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), IntradayParams),

@@ -25,6 +25,13 @@ pub struct ReportRow {
     pub name: Option<String>,
     /// The row's channel. `null` if the row covers all channels.
     pub channel: Option<String>,
+    /// The row's team. `null` if the report is not grouped by team.
+    pub team: Option<String>,
+    /// The row's tag. `null` if the report is not grouped by tag.
+    pub tag: Option<String>,
+    /// The start of the row's interval in the report's time zone, in RFC 3339 format. `null` if the row covers the whole
+    /// time range.
+    pub interval_start: Option<String>,
     /// The default service level: the share of conversations answered within the SLA threshold, ignoring those
     /// abandoned within it. It is `answered_within / (answered + abandoned - abandoned_within)`.
     pub service_level: Option<f64>,
@@ -249,7 +256,7 @@ impl From<&ReportLine> for ReportRow {
     fn from(line: &ReportLine) -> Self {
         let f = &line.figures;
         Self {
-            interval_ms: line.key.quarter_ms,
+            interval_ms: line.key.interval_ms,
             queue: line
                 .key
                 .queue
@@ -257,6 +264,9 @@ impl From<&ReportLine> for ReportRow {
             agent: line.key.agent.map(|agent| agent.to_string()),
             name: line.name.clone(),
             channel: line.key.channel.as_ref().map(|channel| channel.0.clone()),
+            team: line.key.team.clone(),
+            tag: line.key.tag.clone(),
+            interval_start: None,
             service_level: share(f.service_level()),
             service_level_answered: share(f.service_level_answered()),
             service_level_abandon_negative: share(f.service_level_abandon_negative()),
@@ -356,7 +366,7 @@ pub struct Report {
     pub from_ms: u64,
     /// The end of the report's last 15-minute interval (exclusive), in Unix milliseconds.
     pub until_ms: u64,
-    /// The rows, ordered by interval, queue, agent and channel.
+    /// The rows, ordered by interval, team, tag, queue, agent and channel.
     pub rows: Vec<ReportRow>,
 }
 

@@ -266,10 +266,10 @@ async fn answered(
         from_ms: past.from_ms,
         until_ms: past.until_ms,
         by: Grouping {
-            quarter: false,
             queue: by == Some(FeedbackGrouping::Queue),
             agent: by == Some(FeedbackGrouping::Agent),
             channel: by == Some(FeedbackGrouping::Channel),
+            ..Grouping::default()
         },
         scope: scope.clone(),
         ..ReportQuery::default()

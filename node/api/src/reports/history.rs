@@ -9,7 +9,7 @@ use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::view::Presence;
-use runtime::limits::{GATEWAY_CLOCK_SKEW_MS, PRESENCES_BEFORE_MS, REPORT_ROWS_READ_MAX};
+use runtime::limits::{GATEWAY_CLOCK_SKEW_MS, REPORT_ROWS_READ_MAX};
 use runtime::problem::Problem;
 
 /// A time range of one tenant's history. The end is exclusive.
@@ -90,8 +90,8 @@ impl<'a> HistoryRange<'a> {
     /// Returns the agent presence changes in this time range, oldest first. The list begins with each agent's last
     /// change before the range, which gives their initial presence.
     pub(super) async fn presences(&self) -> Result<Vec<(AgentId, Millis, Presence)>, Problem> {
-        let (mut before, mut during) = (BTreeMap::new(), Vec::new());
-        let mut from_ms = self.from_ms.saturating_sub(PRESENCES_BEFORE_MS);
+        let mut all = self.state.query(self.tenant, query::PresencesAt(self.from_ms)).await?;
+        let mut from_ms = self.from_ms;
         while from_ms < self.until_ms {
             let (until_ms, limit) = (self.until_ms, PAGE_MAX);
             let question = query::PresenceChanges {
@@ -102,21 +102,13 @@ impl<'a> HistoryRange<'a> {
             let page = self.state.query(self.tenant, question).await?;
             // A page can end between changes that share a timestamp, so the next page reads that millisecond again.
             from_ms = page.get(PAGE_MAX - 1).map_or(until_ms, |last| last.1.max(from_ms + 1));
-            for change in page.into_iter().filter(|change| change.1 < from_ms) {
-                match self.has(change.1) {
-                    true => during.push(change),
-                    false => _ = before.insert(change.0, change),
-                }
-            }
+            all.extend(page.into_iter().filter(|change| change.1 < from_ms));
             within(
                 "the number of presence changes in this time range",
-                during.len(),
+                all.len(),
                 REPORT_ROWS_READ_MAX,
             )?;
         }
-        let mut all: Vec<_> = before.into_values().collect();
-        all.sort_by_key(|change| change.1);
-        all.extend(during);
         Ok(all)
     }
 }

@@ -13,8 +13,8 @@ use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, attribute_bytes, page_of};
-use super::replica::{Replica, internal};
-use crate::store::tables::{PRESENCES, presence_key, read_plain};
+use super::replica::Replica;
+use crate::reports::presence;
 
 /// An agent's settings, presence and load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,9 +201,6 @@ pub struct PresenceChanges {
 
 impl PresenceChanges {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<(AgentId, Millis, Presence)>, EngineError> {
-        let [from, until] =
-            [self.from_ms, self.until_ms].map(|at_ms| presence_key(replica.tenant, at_ms, AgentId(0), 0));
-        let found = replica.scan(PRESENCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
-        found.iter().map(|(_, row)| read_plain(row).map_err(internal)).collect()
+        presence::changes(replica, (self.from_ms, self.until_ms), self.limit.clamp(1, PAGE_MAX))
     }
 }

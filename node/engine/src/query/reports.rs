@@ -1,4 +1,4 @@
-//! Queries for reports.
+//! Queries for live reports and feedback.
 
 use protocol::access::QueueScope;
 use routing::ids::{ConversationId, Millis};
@@ -8,17 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::feedback::{self, FeedbackPage, Position};
 use super::replica::Replica;
 use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
-use crate::reports::{self, LiveReport, ReportLine, ReportQuery};
-
-/// Returns the KPIs of a period, filtered and grouped as the [`ReportQuery`] specifies.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report(pub ReportQuery);
-
-impl Report {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ReportLine>, EngineError> {
-        reports::read(replica.state, replica.rows, replica.shard, replica.tenant, &self.0)
-    }
-}
+use crate::reports::{self, LiveReport};
 
 /// Returns a tenant's recent KPIs, agent presence counts and queue backlogs, for the queues in a scope.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -29,10 +29,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
 use super::log_codec;
+use super::report_rows::ReportBatches;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData,
     FeedRow, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key,
-    entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key, report_key,
+    entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key,
     resource_key, visit_key,
 };
 
@@ -173,7 +174,7 @@ impl RowWriter<'_> {
 
     /// Writes transcript entries, closed conversations, presence changes, KPIs, resources, files and audit records.
     fn events(&mut self, events: &[TenantEvent], index: u64) {
-        let mut reported = 0;
+        let mut reports: BTreeMap<TenantId, ReportBatches> = BTreeMap::new();
         for TenantEvent { tenant, event } in events {
             let tenant = *tenant;
             match event {
@@ -214,11 +215,7 @@ impl RowWriter<'_> {
                     let key = presence_key(tenant, *at_ms, *agent, *agent_seq);
                     self.put(PRESENCES, key, Some(plain(&(*agent, *at_ms, presence))));
                 }
-                Event::ReportClosed { key, figures } => {
-                    let row = report_key(tenant, key.quarter_ms, index, reported);
-                    self.put(REPORTS, row, Some(plain(&(key, figures))));
-                    reported += 1;
-                }
+                Event::ReportClosed { key, figures } => reports.entry(tenant).or_default().add(key, figures),
                 Event::Resource(version) => {
                     let key = resource_key(tenant, &version.resource, version.version);
                     self.put(RESOURCES, key, Some(plain(version)));
@@ -249,6 +246,11 @@ impl RowWriter<'_> {
                     self.put(AUDIT, key, Some(plain(&record.line)));
                 }
                 _ => {}
+            }
+        }
+        for (tenant, batches) in reports {
+            for (key, batch) in batches.finish(tenant, index) {
+                self.put(REPORTS, key, Some(batch));
             }
         }
     }

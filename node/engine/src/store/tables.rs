@@ -39,8 +39,8 @@ pub const CLOSED: u8 = 2;
 /// The table of agents' presence changes, used for replays. It maps `(tenant, time, agent, agent_seq)` to the new
 /// presence.
 pub const PRESENCES: u8 = 3;
-/// The table of KPIs. It maps `(tenant, interval, log index, position in the entry)` to a [`routing::report::RowKey`]
-/// and its metrics. Rows with the same `RowKey` are summed.
+/// The table of KPIs that are not archived yet. It maps `(tenant, family, UTC day, log index, position in the entry)` to
+/// a batch of report rows. Rows with the same [`routing::report::RowKey`] are summed.
 pub const REPORTS: u8 = 4;
 /// The append-only table of event feeds. It maps `(tenant, number)` to a [`FeedRow`].
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
@@ -102,11 +102,18 @@ pub fn presence_key(tenant: TenantId, at_ms: Millis, agent: AgentId, agent_seq: 
     key
 }
 
-/// Returns the key of a KPI row in [`REPORTS`]. `place` is the row's position among those written by log entry `index`.
-pub fn report_key(tenant: TenantId, quarter_ms: Millis, index: u64, place: u32) -> Vec<u8> {
-    let mut key = Vec::with_capacity(36);
+/// Returns the prefix of the keys in [`REPORTS`] of one family of rows on the UTC day that starts at `day_ms`.
+pub fn report_prefix(tenant: TenantId, family: u8, day_ms: Millis) -> Vec<u8> {
+    let mut key = Vec::with_capacity(37);
     key.extend_from_slice(&tenant.0.to_be_bytes());
-    key.extend_from_slice(&quarter_ms.to_be_bytes());
+    key.push(family);
+    key.extend_from_slice(&day_ms.to_be_bytes());
+    key
+}
+
+/// Returns the key of a batch in [`REPORTS`]. `place` is its position among those written by log entry `index`.
+pub fn report_key(tenant: TenantId, family: u8, day_ms: Millis, index: u64, place: u32) -> Vec<u8> {
+    let mut key = report_prefix(tenant, family, day_ms);
     key.extend_from_slice(&index.to_be_bytes());
     key.extend_from_slice(&place.to_be_bytes());
     key
@@ -186,10 +193,10 @@ pub fn part_key(tenant: TenantId, file: FileId, offset: u64) -> Vec<u8> {
     key
 }
 
-/// Extracts the log index from a key built by [`report_key`], or returns `None` if the key is too short.
-pub fn report_index(key: &[u8]) -> Option<u64> {
-    let index = key.get(24..32)?;
-    index.try_into().ok().map(u64::from_be_bytes)
+/// Extracts the day and the log index from a key built by [`report_key`], or returns `None` if the key is too short.
+pub fn report_position(key: &[u8]) -> Option<(Millis, u64)> {
+    let number = |at: usize| key.get(at..at + 8)?.try_into().ok().map(u64::from_be_bytes);
+    Some((number(17)?, number(25)?))
 }
 
 /// Returns the key of a rating, survey response or order in [`FEEDBACK`].
@@ -447,10 +454,10 @@ mod tests {
 
     #[test]
     fn report_key_contains_the_log_index() {
-        let key = report_key(TenantId(u128::MAX), 900_000, 77, 3);
-        assert_eq!(report_index(&key), Some(77));
-        assert_eq!(report_index(&key[..20]), None);
-        assert!(key < report_key(TenantId(u128::MAX), 1_800_000, 1, 0));
+        let key = report_key(TenantId(u128::MAX), 1, 86_400_000, 77, 3);
+        assert_eq!(report_position(&key), Some((86_400_000, 77)));
+        assert_eq!(report_position(&key[..20]), None);
+        assert!(key < report_key(TenantId(u128::MAX), 1, 172_800_000, 1, 0));
         let row = (
             RowKey {
                 quarter_ms: 900_000,

@@ -108,6 +108,8 @@ const ja = {
   "Read it": "会話を読む",
   "No conversations.": "会話はありません。",
   "Reports": "レポート",
+  "Team": "チーム",
+  "Tag": "タグ",
   "Waits count for the time at which the customer came, work for the time at which it was done. Times are minutes and seconds.": "待ち時間はお客様が来た時刻に、対応は行われた時刻に集計します。時間の表記は「分:秒」です。",
   "Conversations": "会話",
   "Waits": "待ち時間",

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::Report;
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::report::{AgentTime, Metrics, RowKey, Subject};
+use crate::state::rows::chunked_map::ChunkedMap;
 use crate::state::rows::tenant::Tenant;
 use crate::view::QueueRates;
 
@@ -17,7 +18,23 @@ pub struct WaitingClass {
     pub oldest_since_ms: Millis,
 }
 
+/// A copy of the rows of [`Tenant::report`].
+#[derive(Clone, Debug, Default)]
+pub struct RecentReport(ChunkedMap<RowKey, Metrics>);
+
+impl RecentReport {
+    /// Returns the rows, ordered by 15-minute interval.
+    pub fn iter(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
+        self.0.iter().map(|(key, row)| (key, &**row))
+    }
+}
+
 impl Tenant {
+    /// Returns a cheap copy of [`Self::report`], which can be read without holding the state.
+    pub fn recent_report(&self) -> RecentReport {
+        RecentReport(self.stored.report.rows.clone())
+    }
+
     /// Returns the recent KPI metrics that are still in memory, ordered by 15-minute interval.
     ///
     /// They cover the current interval, the previous [`crate::limits::RETAINED_REPORT_INTERVALS`] intervals, and late

@@ -15,7 +15,7 @@ use super::ReportFold;
 use crate::event::{CloseOutcome, Event};
 use crate::ids::{Millis, QueueId};
 use crate::report::{Metrics, Subject, quarter_hour_of};
-use crate::state::rows::conversation::{Conversation, Stage};
+use crate::state::rows::conversation::{Conversation, FirstWait, Stage, WaitEnd};
 
 /// A starting point for measuring a customer's wait. Time spent snoozed or outside business hours does not count as
 /// waiting, so the mark also stores how much such time had already accumulated.
@@ -188,8 +188,9 @@ impl ReportFold<'_> {
         let mut waits = row.waits().get();
         let spoken = std::mem::take(&mut waits.spoken);
         self.begin(before, row, &mut waits);
+        let mut finished = None;
         if spoken || (row.is_voice_call() && row.owner().is_some()) {
-            self.end_answered(row, &waits, spoken);
+            finished = self.end_answered(row, &waits, spoken);
             (waits.customer, waits.queue) = (None, None);
         } else if row.stage == Stage::Scheduled {
             for (of, wait) in [
@@ -201,8 +202,11 @@ impl ReportFold<'_> {
                 }
             }
         } else if !row.is_active_in_queue() {
-            self.end_unanswered(before.unwrap_or(row), row, &waits);
+            finished = self.end_unanswered(before.unwrap_or(row), row, &waits);
             (waits.customer, waits.queue) = (None, None);
+        }
+        if finished.is_some() && row.service.first_wait.is_none() {
+            row.service.first_wait = finished;
         }
         if waits != row.waits().get() {
             row.update_waits(|stored| *stored = waits.into());
@@ -243,8 +247,9 @@ impl ReportFold<'_> {
     }
 
     /// Records in the metrics that the customer's wait ended with an answer. `spoken` is true if the agent wrote a
-    /// message, and false if they answered a call.
-    fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) {
+    /// message, and false if they answered a call. Returns the customer's wait across all queues, if there was one.
+    fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) -> Option<FirstWait> {
+        let mut finished = None;
         let (met_ms, target_ms) = (
             row.stage.assigned_at_ms().unwrap_or(self.at_ms),
             self.target_ms(row.queue),
@@ -273,7 +278,15 @@ impl ReportFold<'_> {
             if spoken {
                 self.book_wait(of, row, self.at_ms, replied);
             }
-            let RowScope::Queue(queue) = of else { continue };
+            let RowScope::Queue(queue) = of else {
+                let reply_ms = spoken.then_some(reply_ms);
+                finished = Some(FirstWait {
+                    waited_ms,
+                    within_target: waited_ms <= target_ms,
+                    end: WaitEnd::Answered { reply_ms },
+                });
+                continue;
+            };
             if let Some(agent) = row.owner() {
                 if let Some(queue) = queue {
                     self.told.push(Event::Answered {
@@ -309,9 +322,11 @@ impl ReportFold<'_> {
             }
             self.learn_wait(queue, waited_ms, false);
         }
+        finished
     }
 
-    fn end_unanswered(&mut self, before: &Conversation, row: &Conversation, waits: &Waits) {
+    fn end_unanswered(&mut self, before: &Conversation, row: &Conversation, waits: &Waits) -> Option<FirstWait> {
+        let mut finished = None;
         let outcome = self.outcome(row);
         let short = outcome == Some(CloseOutcome::ShortAbandoned);
         let gave_up = short || outcome == Some(CloseOutcome::Abandoned);
@@ -325,6 +340,13 @@ impl ReportFold<'_> {
             };
             if !gave_up {
                 self.book_wait(of, row, began.at_ms, |row| row.visits.canceled += 1);
+                if matches!(of, RowScope::Customers) {
+                    finished = Some(FirstWait {
+                        waited_ms: 0,
+                        within_target: false,
+                        end: WaitEnd::Canceled,
+                    });
+                }
                 continue;
             }
             let waited_ms = before.wait_until_abandoned_ms(began, self.at_ms, closed_since_ms);
@@ -337,8 +359,15 @@ impl ReportFold<'_> {
             });
             if let RowScope::Queue(queue) = of {
                 self.learn_wait(queue, waited_ms, true);
+            } else {
+                finished = Some(FirstWait {
+                    waited_ms,
+                    within_target: waited_ms <= target_ms,
+                    end: WaitEnd::Abandoned { short },
+                });
             }
         }
+        finished
     }
 
     fn book_wait(&mut self, of: RowScope, row: &Conversation, at_ms: Millis, add: impl FnOnce(&mut Metrics)) {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
 use self::parts::{Annotations, Offers, Service};
-pub(crate) use self::parts::{OfferTerms, RoutingRequirements};
+pub(crate) use self::parts::{FirstWait, OfferTerms, RoutingRequirements, WaitEnd};
 use self::tracking::Tracking;
 use super::interned::Interned;
 use super::sparse_box::SparseBox;

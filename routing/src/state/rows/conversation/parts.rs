@@ -92,6 +92,32 @@ pub(crate) struct Service {
     pub outcome: Option<CloseOutcome>,
     /// The total duration of all assignments in milliseconds, including wrap-up.
     pub served_ms: u64,
+    /// How the customer's first wait for a reply ended. Reopening does not reset it.
+    pub first_wait: Option<FirstWait>,
+    /// Whether the conversation has ever ended. The intraday report lists no waits after that.
+    pub has_ended: bool,
+}
+
+/// A customer's finished wait for a first reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FirstWait {
+    pub waited_ms: u64,
+    /// Whether the wait was no longer than the queue's SLA threshold.
+    pub within_target: bool,
+    pub end: WaitEnd,
+}
+
+/// The way in which a wait for a first reply ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum WaitEnd {
+    /// `reply_ms` is the first response time. A call has none.
+    Answered {
+        reply_ms: Option<u64>,
+    },
+    Abandoned {
+        short: bool,
+    },
+    Canceled,
 }
 
 impl_shared_default!(Offers, Annotations, Service);

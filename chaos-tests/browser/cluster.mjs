@@ -103,7 +103,7 @@ export class Cluster {
   }
 
   async conversation() {
-    return (await this.ask("/v1/conversations?limit=1", this.supervisor))?.conversations[0];
+    return (await this.ask("/v1/conversations?order=asc&limit=1", this.supervisor))?.conversations[0];
   }
 
   async kill(node) {

@@ -143,7 +143,7 @@ class Story:
             self.cluster.ask("POST", f"/v1/me/sign-{way}", {}, self.tokens[name])
 
     def open(self):
-        return [one for one in self.cluster.ask("GET", "/v1/conversations?limit=500")["conversations"] if one["phase"] not in ("closed", "wrap_up")]
+        return [one for one in self.cluster.ask("GET", "/v1/conversations?status=open&order=asc&limit=500")["conversations"] if one["phase"] not in ("closed", "wrap_up")]
 
     def calls(self, phone, number):
         phone.dials(number)

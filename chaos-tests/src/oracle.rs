@@ -125,8 +125,15 @@ pub async fn transcript(reader: &Rest, conversation: ConversationId) -> Result<T
 /// Fetches the assignee's ID for every assigned or paused conversation.
 async fn owned(reader: &Rest) -> Result<BTreeMap<ConversationId, String>> {
     let (mut owners, mut cursor) = (BTreeMap::new(), String::new());
+    let started = std::time::Instant::now();
     loop {
-        let page = reader.get(&format!("/v1/conversations?limit=500{cursor}")).await?;
+        let path = format!("/v1/conversations?status=assigned,paused&limit=500{cursor}");
+        let page = reader.get(&path).await?;
+        if page["incomplete"] == true {
+            anyhow::ensure!(started.elapsed().as_secs() < 60, "the search index was not rebuilt within a minute");
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+            continue;
+        }
         for conversation in page["conversations"]
             .as_array()
             .context("the response has no `conversations`")?

@@ -468,7 +468,7 @@ impl CustomerSession {
     }
 
     async fn conversation(&self) -> String {
-        let path = format!("/v1/conversations?customer=channel:pigeon:P{}", self.customer);
+        let path = format!("/v1/conversations?order=asc&customer=channel:pigeon:P{}", self.customer);
         loop {
             let found = self.ask(Method::GET, &path, None).await;
             if let Some(id) = found["conversations"][0]["conversation"].as_str() {

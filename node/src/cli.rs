@@ -20,6 +20,7 @@ mod feed;
 mod mcp;
 mod policy;
 mod practice;
+mod reindex;
 mod replay;
 mod report;
 mod start;
@@ -126,6 +127,11 @@ enum Command {
     Token(token::TokenCommand),
     /// Explain why a conversation was routed to an agent, or why it is still waiting
     Explain(explain::ExplainArgs),
+    /// Rebuild the search index while the cluster serves, and show the progress.
+    ///
+    /// With the embedded engine, each node has its own index, and this rebuilds the one of the node that it connects
+    /// to. The rebuild continues if the command is interrupted or the node restarts.
+    Reindex(reindex::ReindexArgs),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -279,6 +285,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Token(command) => token::run(command),
         Command::Practice(args) => practice::run(args),
         Command::Explain(args) => block_on(explain::run(&args))?,
+        Command::Reindex(args) => block_on(reindex::run(&args))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "kaiwa", &mut script);

@@ -20,6 +20,7 @@ mod quickstart;
 mod real_nodes;
 mod redaction;
 mod replica_placement;
+mod search_index;
 mod sessions;
 mod subscriptions;
 mod tenant_files;

@@ -12,11 +12,14 @@
 //! redacted. The third quarter holds the keys of the entries that replace redacted ones. The last quarter holds the keys
 //! of the conversation's block in the archive, which gets a new key when it is rewritten after a redaction.
 
+mod erased;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+pub use self::erased::Expiry;
 use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 
 /// The 128-bit secret of a node in the key tree. The seed of a leaf is an encryption key.

@@ -29,7 +29,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("runtime", "cluster policy protocol routing"),
     ("archive", "routing runtime"),
     ("search", "routing runtime"),
-    ("engine", "archive cluster policy protocol routing runtime search"),
+    ("engine", "archive cluster policy protocol routing runtime search text"),
     ("api", "engine replay"),
     ("gateway", "engine"),
     ("webhooks", "engine"),

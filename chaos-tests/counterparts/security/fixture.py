@@ -279,8 +279,8 @@ authserv_id = "mx.example.org"
         return {content["name"]: content["file"] for content in contents if content["kind"] == "file"}
 
     def conversations(self, channel=None):
-        """Returns the IDs of the open conversations."""
-        listed = self.call("GET", "/v1/conversations?limit=500", self.sue)["conversations"]
+        """Returns the IDs of the conversations, oldest first."""
+        listed = self.call("GET", "/v1/conversations?order=asc&limit=500", self.sue)["conversations"]
         return [one["conversation"] for one in listed if channel in (None, one["channel"])]
 
     def audit_log(self):

@@ -21,6 +21,7 @@ pub mod resources;
 pub mod roles;
 pub mod rule_tester;
 pub mod rules;
+pub mod search_index;
 pub mod skills;
 pub mod tenant_export;
 pub mod tenant_lifecycle;
@@ -49,6 +50,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(tenants::routes())
         .merge(tenant_lifecycle::routes())
         .merge(tenant_export::routes())
+        .merge(search_index::routes())
         .merge(keys::routes())
         .merge(queues::routes())
         .merge(skills::routes())

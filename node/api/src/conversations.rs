@@ -30,6 +30,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::conversation_list::{ConversationListParams, staff_page};
 use crate::model::explanation::ExplanationResponse;
 use crate::tags;
 
@@ -306,51 +307,8 @@ pub async fn availability(
     prospect(&state, &identity, channel, attributes).await.map(axum::Json)
 }
 
-/// The filter and pagination parameters for listing conversations. At most one filter can be set.
-#[derive(Debug, Default, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct ConversationListParams {
-    /// Limits the list to this queue's conversations that are waiting or being offered to an agent. Only the queue's
-    /// agents and supervisors can use this filter.
-    pub queue: Option<QueueId>,
-    /// Returns only this agent's conversations. Supervisors only.
-    pub agent: Option<AgentId>,
-    /// Returns only this customer's conversations. Supervisors only.
-    pub customer: Option<String>,
-    /// The `next_cursor` value of the previous page. Omit it to get the first page.
-    pub cursor: Option<ConversationId>,
-    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
-    #[param(minimum = 1, maximum = 500)]
-    pub limit: Option<usize>,
-}
-
-impl ConversationListParams {
-    /// Returns the requested filter, or `None` if there is none.
-    ///
-    /// # Errors
-    /// Returns `bad_parameter` if more than one filter is set.
-    pub fn filter(&self) -> Result<Option<ConversationFilter>, Problem> {
-        match (self.queue, self.agent, &self.customer) {
-            (None, None, None) => Ok(None),
-            (Some(queue), None, None) => Ok(Some(ConversationFilter::Queue(queue))),
-            (None, Some(agent), None) => Ok(Some(ConversationFilter::Agent(agent))),
-            (None, None, Some(customer)) => {
-                Ok(Some(ConversationFilter::RecentOfCustomer(CustomerId(customer.clone()))))
-            }
-            _ => Err(Problem::bad_request(
-                "bad_parameter",
-                "specify at most one of `queue`, `agent` and `customer`",
-            )),
-        }
-    }
-}
-
-/// Returns a page of the conversations that match `filter` and are visible to `identity`.
-///
-/// # Errors
-/// Returns `bad_parameter` if the page size is out of range, or the query's error if it fails.
-pub async fn page(
+/// Returns a page of the conversations that match `filter` and are visible to `identity`, without the search index.
+async fn page(
     state: &AppState,
     identity: &Identity,
     filter: ConversationFilter,
@@ -366,7 +324,7 @@ pub async fn page(
     let (views, next) = scope::visible_page(
         &*state.backend,
         identity.tenant,
-        (params.cursor, limit),
+        (params.id_cursor()?, limit),
         query,
         is_visible,
     )
@@ -374,6 +332,8 @@ pub async fn page(
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|id| id.to_string()),
         conversations: visible_views(state, &views, identity),
+        total: None,
+        incomplete: false,
     }))
 }
 
@@ -389,12 +349,14 @@ pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Id
 
 /// Lists conversations.
 ///
-/// Customers see their own conversations. Agents see their own, or those waiting in one of their queues. Supervisors
-/// can list all of the tenant's conversations.
+/// Customers get their own conversations. Staff can filter, sort and count all the conversations that they may read,
+/// newest first by default. Without any filter or sort, people who lack `conversations:read` get their own open
+/// conversations.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller may not use the filter, and `bad_parameter` if more than one filter is given or
-/// `limit` is out of range.
+/// Returns `forbidden` if a customer uses a filter, `bad_parameter` if a parameter is invalid, and `search_unavailable`
+/// if the search index is down or too far behind. A customer's list and one agent's open conversations do not need the
+/// index.
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = ConversationPage)),
@@ -405,23 +367,12 @@ pub async fn list(
     Caller(identity): Caller,
     QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
-    let filter = match (&identity.who, params.filter()?) {
-        (IdentityKind::Customer(customer), None) => ConversationFilter::RecentOfCustomer(customer.clone()),
-        (IdentityKind::Customer(_), Some(_)) => {
+    let filter = match &identity.who {
+        IdentityKind::Customer(_) if params.has_filters() => {
             return Err(Problem::forbidden("customers can list only their own conversations"));
         }
-        (_, filter) if identity.has_authority(Action::Read) => filter.unwrap_or(ConversationFilter::All),
-        (IdentityKind::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
-        (IdentityKind::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
-            if settings.queues.contains_key(&queue) =>
-        {
-            ConversationFilter::Queue(queue)
-        }
-        _ => {
-            return Err(Problem::forbidden(
-                "agents can list only their own conversations and those in their queues",
-            ));
-        }
+        IdentityKind::Customer(customer) => ConversationFilter::RecentOfCustomer(customer.clone()),
+        _ => return staff_page(&state, &identity, &params).await,
     };
     page(&state, &identity, filter, &params).await
 }

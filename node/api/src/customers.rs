@@ -8,7 +8,7 @@ use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff, verify};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::query::customers::Profile;
-use engine::query::{self, is_full};
+use engine::query::{self, FoundContacts, PageInfo};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -25,13 +25,14 @@ use routing::command::{Command, Value};
 use routing::contacts::ContactUpdate;
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
-use routing::keys::CustomerNumber;
 use routing::verification::VerificationSource;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+
+use crate::conversation_list::{field_filter, search_text};
 
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -89,10 +90,14 @@ pub struct Contact {
 /// A page of contacts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ContactPage {
-    /// The contacts, ordered by customer ID.
+    /// The contacts: the best matches first if `text` is set, and otherwise in an arbitrary but stable order.
     pub customers: Vec<Contact>,
     /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
+    /// The number of matching contacts on all pages.
+    pub total: u64,
+    /// Whether contacts may be missing, for example because the search index is being rebuilt.
+    pub incomplete: bool,
 }
 
 /// The filter and pagination parameters for listing contacts.
@@ -100,7 +105,14 @@ pub struct ContactPage {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactListParams {
-    /// Returns only contacts that have this address on `channel`, verified or not.
+    /// Words that must all occur in the contact's IDs, addresses or fields. End a prefix with `*`. A phone number also
+    /// matches in its national format.
+    #[param(max_length = 200)]
+    pub text: Option<String>,
+    /// A custom field and its exact value, as `name:value`.
+    #[param(pattern = ":")]
+    pub field: Option<String>,
+    /// Returns the contacts that have exactly this address on `channel`, verified or not. Other filters are ignored.
     pub address: Option<String>,
     /// The channel to which `address` belongs. Defaults to `email`.
     pub channel: Option<String>,
@@ -187,7 +199,7 @@ pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactL
     let tenant = identity.tenant;
     let scope = scope::contact_scope(&*state.backend, identity).await?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    let (found, next) = match (params.address, scope) {
+    let FoundContacts { found, page } = match (params.address, scope) {
         (Some(address), scope) => {
             let address = normalize_email(address);
             let channel = Channel(params.channel.unwrap_or_else(|| "email".to_owned()));
@@ -204,34 +216,29 @@ pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactL
                     None => Some(contact),
                 });
             }
-            (visible, None)
+            let page = PageInfo {
+                next: None,
+                total: visible.len() as u64,
+                incomplete: false,
+            };
+            FoundContacts { found: visible, page }
         }
-        (None, Some(scope)) => {
-            let after = params
-                .cursor
-                .map(|cursor| u128::from_str_radix(&cursor, 16).map(CustomerNumber));
-            let after = after.transpose().map_err(|_| {
-                Problem::bad_request(
-                    "bad_parameter",
-                    "`cursor` must be the `next_cursor` value of the previous page",
-                )
-            })?;
-            let page = state
-                .query(tenant, query::ContactsInScope { after, limit, scope })
-                .await?;
-            (page.found, page.next.map(|next| format!("{:032x}", next.0)))
-        }
-        (None, None) => {
-            let after = params.cursor.map(CustomerId);
-            let found = state.query(tenant, query::Contacts { after, limit }).await?;
-            let next = found.last().filter(|_| is_full(&found, limit));
-            let next = next.map(|last| last.customer.0.clone());
-            (found, next)
+        (None, scope) => {
+            let search = query::SearchContacts {
+                text: search_text(params.text.as_deref())?,
+                fields: field_filter(params.field.as_deref())?,
+                scope,
+                cursor: params.cursor,
+                limit,
+            };
+            state.query(tenant, search).await?
         }
     };
     Ok(axum::Json(ContactPage {
         customers: found.into_iter().map(Into::into).collect(),
-        next_cursor: next,
+        next_cursor: page.next,
+        total: page.total,
+        incomplete: page.incomplete,
     }))
 }
 
@@ -326,11 +333,11 @@ impl ContactValidator {
 /// Lists contacts, or finds contacts by address.
 ///
 /// A customer has a contact once details have been stored for them or they have started a conversation. Agents, and
-/// people whose teams list queues, see the contacts that have a conversation in their queues. Their pages can be short
-/// although more follow.
+/// people whose teams list queues, see the contacts that have a conversation in their queues.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `limit` is out of range.
+/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if a parameter is invalid, and
+/// `search_unavailable` if the search index is down or too far behind. A lookup by `address` does not need the index.
 #[utoipa::path(
     get, path = "/v1/contacts", tag = "contacts", params(ContactListParams),
     responses((status = 200, body = ContactPage)),
@@ -468,6 +475,8 @@ pub async fn history(
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|id| id.to_string()),
         conversations,
+        total: None,
+        incomplete: false,
     }))
 }
 

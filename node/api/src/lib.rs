@@ -35,6 +35,7 @@ mod access;
 pub mod admin;
 mod contact_changes;
 pub mod contact_export;
+pub mod conversation_list;
 pub mod conversations;
 pub mod customers;
 pub mod erasure;

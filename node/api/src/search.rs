@@ -3,45 +3,27 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{QueryParams, page_limit};
-use engine::query::{self, Excerpt, SearchScope, has_search_terms};
+use engine::query::{Excerpt, FoundConversations, has_search_terms};
 use engine::service::commands::audit_view;
-use engine::service::scope::search_scope;
 use engine::{AppState, Reply};
 use futures::future::try_join_all;
 use protocol::conversation::Conversation;
-use protocol::limits::{SEARCH_PAGE_MAX, SEARCH_TEXT_MAX_BYTES};
-use routing::ids::{ConversationId, Millis, Seq};
-use runtime::limits::SEARCH_RESPONSE_BUDGET;
+use protocol::limits::{PAGE_MAX, SEARCH_PAGE_MAX};
+use routing::ids::{Millis, Seq};
 use runtime::problem::Problem;
-use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
-use utoipa::{IntoParams, ToSchema};
+use serde::Serialize;
+use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+
+use crate::conversation_list::{ConversationListParams, find};
+
+/// The page size of a search that sets none.
+const DEFAULT_LIMIT: usize = 20;
 
 /// Returns the routes that search conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(search))
-}
-
-/// The query and pagination parameters for searching conversations.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub struct SearchParams {
-    /// The search terms. A conversation matches if every term occurs in its messages, file names, attributes or tags.
-    /// Matching ignores case and treats full-width and half-width characters as equal. Required unless `mine` is set.
-    #[serde(default)]
-    #[param(max_length = 200)]
-    pub text: String,
-    /// Whether to limit the search to conversations that were most recently assigned to the caller.
-    #[serde(default)]
-    pub mine: bool,
-    /// The `next_cursor` value of the previous page. Omit it to get the first page.
-    pub cursor: Option<ConversationId>,
-    /// The maximum number of conversations to return, from 1 to 50. Defaults to 20.
-    #[param(minimum = 1, maximum = 50)]
-    pub limit: Option<usize>,
 }
 
 /// A conversation that matches a search.
@@ -62,89 +44,88 @@ pub struct EntryMatch {
     pub at_ms: Millis,
     /// The matching text with its surrounding context.
     pub text: String,
+    /// The matches in `text`, in order.
+    pub highlights: Vec<Highlight>,
+}
+
+/// A match in an excerpt. Offsets count UTF-16 code units, as JavaScript strings do.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Highlight {
+    /// The offset at which the match starts.
+    pub start: usize,
+    /// The offset after the match.
+    pub end: usize,
 }
 
 /// A page of search results.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SearchPage {
-    /// The matching conversations, newest first.
+    /// The matching conversations, in the requested order.
     pub found: Vec<ConversationMatch>,
-    /// The value to pass as `cursor` to search older conversations, or `null` if the search is complete. Each request
-    /// has a time limit, so a page can be short or empty even though more results follow.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
-    /// The oldest point in time that has been searched so far, in Unix milliseconds. `null` if the search is complete.
-    pub until_ms: Option<Millis>,
+    /// The number of matching conversations on all pages.
+    pub total: u64,
+    /// Whether conversations may be missing, for example because the search index is being rebuilt.
+    pub incomplete: bool,
 }
 
 impl From<Excerpt> for EntryMatch {
-    fn from(Excerpt { seq, at_ms, text }: Excerpt) -> Self {
-        Self { seq, at_ms, text }
+    fn from(excerpt: Excerpt) -> Self {
+        let highlights = excerpt.highlights.into_iter();
+        Self {
+            seq: excerpt.seq,
+            at_ms: excerpt.at_ms,
+            text: excerpt.text,
+            highlights: highlights.map(|(start, end)| Highlight { start, end }).collect(),
+        }
     }
 }
 
-/// Searches conversations by text, newest first.
+/// Searches conversations, and returns highlighted excerpts.
+///
+/// It takes the same filters as the list of conversations, and needs `text` or `assignee`. Without `text`, the excerpt
+/// is the comment of the customer's rating.
 ///
 /// With `conversations:read`, this searches all conversations in your teams' queues. Agents search their current and
-/// past conversations, and the history in their queues of the customers whom they are currently serving.
+/// past conversations, those waiting in their queues, and the history in their queues of the customers whom they are
+/// currently serving.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `text` is too long, if it contains no
-/// words and `mine` is not set, or if `limit` is out of range.
+/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if a parameter is invalid, or if `text`
+/// contains no words and `assignee` is not set. Returns `search_unavailable` if the search index is down or too far
+/// behind.
 #[utoipa::path(
-    get, path = "/v1/search", tag = "conversations", params(SearchParams),
+    get, path = "/v1/search", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = SearchPage)),
     extensions(("x-permission" = json!("conversations:handle | conversations:read")))
 )]
 pub async fn search(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    QueryParams(params): QueryParams<SearchParams>,
+    QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<SearchPage> {
-    let SearchParams {
-        text,
-        mine,
-        cursor,
-        limit,
-    } = params;
-    let limit = page_limit(limit.or(Some(20)), SEARCH_PAGE_MAX)?;
-    if text.len() > SEARCH_TEXT_MAX_BYTES || !(mine || has_search_terms(&text)) {
-        let detail = format!("`text` must contain at least one word and be at most {SEARCH_TEXT_MAX_BYTES} bytes long");
-        return Err(Problem::bad_request("bad_parameter", detail));
+    let limit = page_limit(params.limit.or(Some(DEFAULT_LIMIT)), PAGE_MAX)?.min(SEARCH_PAGE_MAX);
+    if params.assignee.is_none() && !params.text.as_deref().is_some_and(has_search_terms) {
+        return Err(Problem::bad_request("bad_parameter", "`text` must contain at least one word"));
     }
-    let reach = match identity.agent().filter(|_| mine) {
-        Some(agent) => Some(SearchScope::last_of(agent)),
-        None => search_scope(&*state.backend, &identity).await?,
-    };
-    let until = Instant::now() + SEARCH_RESPONSE_BUDGET;
-    let (mut all, mut before) = (Vec::new(), cursor);
-    loop {
-        let question = query::Search {
-            text: text.clone(),
-            before,
-            limit: limit - all.len(),
-            reach: reach.clone(),
-        };
-        let result = state.query(identity.tenant, question).await?;
-        all.extend(result.found);
-        before = result.before;
-        if before.is_none() || all.len() >= limit || Instant::now() > until {
-            break;
-        }
-    }
+    let FoundConversations { found, page } = find(&state, &identity, &params, limit, true).await?;
     // Excerpts reveal content, so record a view in the audit log for each conversation in which the caller does not
     // take part.
     try_join_all(
-        all.iter()
+        found
+            .iter()
             .map(|found| audit_view(&*state.backend, &identity, &found.view)),
     )
     .await?;
-    let found = all.into_iter().map(|found| ConversationMatch {
+    let found = found.into_iter().map(|found| ConversationMatch {
         conversation: state.render_conversation(&identity, &found.view),
         excerpts: found.excerpts.into_iter().map(Into::into).collect(),
     });
     Ok(axum::Json(SearchPage {
         found: found.collect(),
-        next_cursor: before.map(|id| id.to_string()),
-        until_ms: before.and_then(|id| Millis::try_from(id.0 >> 80).ok()),
+        next_cursor: page.next,
+        total: page.total,
+        incomplete: page.incomplete,
     }))
 }

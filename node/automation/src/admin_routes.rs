@@ -252,13 +252,12 @@ pub async fn unanswered(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<UnansweredQuestions> {
     engine::service::scope::require_all_queues(&admin.within(tenant))?;
-    let (mut all, mut conversations, mut before, began) = (BTreeMap::new(), 0, None, Instant::now());
+    let (mut all, mut conversations, mut cursor, began) = (BTreeMap::new(), 0, None, Instant::now());
     loop {
         let question = query::Search {
-            text: String::new(),
-            before,
+            cursor,
             limit: protocol::limits::PAGE_MAX,
-            reach: None,
+            ..query::Search::default()
         };
         let page = state.query(tenant, question).await?;
         for found in &page.found {
@@ -272,8 +271,8 @@ pub async fn unanswered(
                     .times += 1;
             }
         }
-        (conversations, before) = (conversations + page.found.len(), page.before);
-        if before.is_none() || conversations >= SCANNED_CONVERSATIONS_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
+        (conversations, cursor) = (conversations + page.found.len(), page.page.next);
+        if cursor.is_none() || conversations >= SCANNED_CONVERSATIONS_MAX || began.elapsed() > SEARCH_RESPONSE_BUDGET {
             break;
         }
     }

@@ -5,6 +5,7 @@
 
 pub mod agent_cache;
 mod backup;
+pub mod indexing;
 mod leader;
 mod redaction;
 pub mod tenants;
@@ -43,6 +44,7 @@ use self::leader::Leader;
 use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
+use crate::index::Indexer;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
@@ -122,6 +124,7 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
+    indexer: Indexer,
 }
 
 /// The state that lets concurrent refreshes of the cluster metadata share one read barrier.
@@ -146,6 +149,7 @@ impl Engine {
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
+                indexer: Indexer::default(),
             }),
         }
     }
@@ -390,7 +394,7 @@ impl Engine {
     pub async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
-        let for_leader = query.class() == QueryClass::Leader;
+        let for_leader = query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
         let attempt = || async {
             // The leader is known even on a node without a replica.
             if for_leader || !self.inner.shards.is_here(shard) {
@@ -442,6 +446,9 @@ impl Engine {
         self.barrier(shard).await?;
         let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
         let class = query.class();
+        if class == QueryClass::Index {
+            return Box::pin(self.query_index(tenant, shard, query)).await;
+        }
         if class == QueryClass::Leader {
             let leader = Leader {
                 shards: &self.inner.shards,
@@ -507,8 +514,10 @@ impl Engine {
             query: query.clone(),
         });
         let shards = &self.inner.shards;
+        // A search may wait for the index to catch up.
+        let timeout = Duration::from_secs(if query.uses_index() { 8 } else { 3 });
         let ask = async |kind| {
-            let reply = shards.call(leader, kind, call.clone(), Duration::from_secs(3)).await;
+            let reply = shards.call(leader, kind, call.clone(), timeout).await;
             reply.map_err(|_| EngineError::NoLeader)
         };
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());

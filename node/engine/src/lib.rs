@@ -29,6 +29,7 @@ pub mod feature;
 pub mod feed;
 pub mod feedback;
 pub mod http;
+pub mod index;
 pub mod metadata;
 pub mod placement;
 pub mod query;

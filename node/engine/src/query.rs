@@ -22,6 +22,7 @@ mod evicted;
 pub mod feedback;
 mod files;
 mod kpis;
+mod index_source;
 mod leader;
 mod logs;
 mod page;
@@ -115,10 +116,12 @@ pub(crate) enum QueryClass {
     /// A short read whose output contains settings. The output is sent between nodes as JSON, because settings have no
     /// binary encoding.
     Settings,
-    /// A long-running read, such as a search or report. Each node runs a few at a time, on blocking threads.
+    /// A long-running read, such as a report. Each node runs a few at a time, on blocking threads.
     Scan,
     /// A read that needs the queue manager, which only the shard's leader has.
     Leader,
+    /// A read that needs the search index. It runs on any replica, or on the shard's leader if the index is shared.
+    Index,
 }
 
 fn mismatched_output() -> EngineError {
@@ -129,20 +132,27 @@ fn mismatched_output() -> EngineError {
 /// dispatches them.
 ///
 /// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` is executed in
-/// `engine/leader.rs`.
+/// `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }
         leader { $($leader_name:ident -> $leader_output:ty,)* }
+        index { $($index_name:ident -> $index_output:ty,)* }
     ) => {
-        queries!(@types $($name -> $output,)* $($leader_name -> $leader_output,)*);
+        queries!(@types $($name -> $output,)* $($leader_name -> $leader_output,)* $($index_name -> $index_output,)*);
 
         impl AnyQuery {
             pub(crate) fn class(&self) -> QueryClass {
                 match &self.0 {
                     $(WireQuery::$name(_) => QueryClass::$class,)*
                     $(WireQuery::$leader_name(_) => QueryClass::Leader,)*
+                    $(WireQuery::$index_name(_) => QueryClass::Index,)*
                 }
+            }
+
+            /// Returns whether the query must be passed to [`crate::index::Indexer::answer`].
+            pub fn uses_index(&self) -> bool {
+                self.class() == QueryClass::Index
             }
 
             /// Runs the query on the replica's current state, without waiting for it to catch up with the leader.
@@ -152,7 +162,7 @@ macro_rules! queries {
             pub fn execute(self, replica: &Replica<'_>) -> Result<AnyOutput, EngineError> {
                 let output = match self.0 {
                     $(WireQuery::$name(query) => query.execute(replica).map(WireOutput::$name),)*
-                    _ => Err(EngineError::Internal("this query must run on the shard's leader, not on a follower".to_owned())),
+                    _ => Err(EngineError::Internal("this query needs the shard's leader or the search index".to_owned())),
                 };
                 output.map(AnyOutput)
             }
@@ -224,7 +234,6 @@ queries! {
         Entries: Plain -> Vec<Entry>,
         ArchiveUsage: Plain -> ArchiveSize,
         ConversationKey: Plain -> Option<Seed>,
-        Search: Scan -> SearchResult,
         Agent: Settings -> Option<AgentRecord>,
         Access: Settings -> Option<AgentAccess>,
         AccessVersions: Plain -> Vec<(ResourceId, u64)>,
@@ -238,7 +247,6 @@ queries! {
         Contacts: Plain -> Vec<Profile>,
         ContactsByAddress: Plain -> Vec<Profile>,
         ContactInScope: Plain -> Option<Profile>,
-        ContactsInScope: Scan -> ScopedContacts,
         ContactsByAnyAddress: Plain -> Vec<Profile>,
         ContactHistory: Plain -> Vec<ConversationView>,
         Queues: Settings -> Vec<QueueRecord>,
@@ -274,6 +282,11 @@ queries! {
         QueuePosition -> Option<WaitStatus>,
         Availability -> QueueAvailability,
         QueueCapacity -> Option<SpareCapacity>,
+    }
+    index {
+        Search -> FoundConversations,
+        SearchContacts -> FoundContacts,
+        IndexStatus -> IndexReport,
     }
 }
 

@@ -657,7 +657,7 @@ pub struct EntryPage {
     pub next_after: Option<Seq>,
 }
 
-/// A page of conversations, ordered by ID.
+/// A page of conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ConversationPage {
     /// The conversations on this page.
@@ -665,6 +665,12 @@ pub struct ConversationPage {
     /// The value to pass as `cursor` to fetch the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// The number of matching conversations on all pages. Absent from a customer's list and a contact's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
+    /// Whether conversations may be missing, for example because the search index is being rebuilt.
+    #[serde(default)]
+    pub incomplete: bool,
 }
 
 /// The body of a message, note or whisper.

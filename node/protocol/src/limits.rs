@@ -32,7 +32,7 @@ pub const PAGE_MAX: usize = 500;
 pub const SEARCH_PAGE_MAX: usize = 50;
 /// The maximum number of excerpts that a search returns per conversation.
 pub const SEARCH_EXCERPTS_MAX: usize = 3;
-/// The maximum length of a search query, in bytes.
-pub const SEARCH_TEXT_MAX_BYTES: usize = 200;
+/// The maximum length of a search query, in characters.
+pub const SEARCH_TEXT_MAX_CHARS: usize = 200;
 
 const _: () = assert!(FRAME_TEXT_MAX_BYTES * JSON_TIMES_MAX + FRAME_REST_MAX_BYTES <= FRAME_MAX_BYTES);

@@ -71,6 +71,12 @@ pub enum EngineError {
     /// clients do not see this error.
     #[error("internal error: this read has no access to the archive")]
     ArchiveNotCached,
+    /// The search index is down, or too far behind to answer the query.
+    #[error("the search index is unavailable or too far behind; try again later")]
+    SearchUnavailable,
+    /// A search has an invalid cursor or filter, or is too broad. Contains the reason.
+    #[error("{0}")]
+    InvalidSearch(String),
 }
 
 /// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
@@ -104,6 +110,8 @@ impl EngineError {
             Self::ArchiveUnavailable(_) | Self::ArchiveBusy => "archive_unavailable",
             Self::ArchiveCorrupt(_) => "archive_corrupt",
             Self::DiskFull => "disk_full",
+            Self::SearchUnavailable => "search_unavailable",
+            Self::InvalidSearch(_) => "bad_parameter",
             Self::NotSwitchedOn { .. } => "feature_not_enabled",
             Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
             Self::RequestQuotaExceeded { .. } => "quota_exceeded",
@@ -137,6 +145,8 @@ impl EngineError {
             Self::ArchiveUnavailable(_) | Self::ArchiveBusy => 503,
             Self::Internal(_) | Self::ArchiveCorrupt(_) | Self::ArchiveNotCached => 500,
             Self::DiskFull => 507,
+            Self::SearchUnavailable => 503,
+            Self::InvalidSearch(_) => 400,
         }
     }
 }

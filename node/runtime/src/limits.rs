@@ -154,13 +154,9 @@ pub const WEBHOOK_RETRY_WINDOW_MS: u64 = 3 * 24 * 3_600_000;
 pub const WEBHOOK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The maximum number of files that a node holds in memory at once for scanning or upload to the object store.
 pub const FILE_CONCURRENCY: usize = 8;
-/// How long one search query may scan transcripts before it returns partial results.
-pub const SEARCH_TIME: Duration = Duration::from_millis(150);
-/// The time budget for one search request, which can run several queries. When it runs out, the results found so far
+/// The time budget for a request that reads many pages of search results. When it runs out, the results found so far
 /// are returned.
 pub const SEARCH_RESPONSE_BUDGET: Duration = Duration::from_secs(2);
-/// The number of closed conversations that a search loads per batch before scanning their transcripts.
-pub const SEARCH_SPAN_CONVERSATIONS: usize = 500;
 /// How long a node caches a value that is derived from tenant configuration, such as a widget or a channel account.
 pub const CACHE_TTL: Duration = Duration::from_secs(5);
 /// The maximum number of entries in each TTL cache.

@@ -256,6 +256,7 @@ pub fn request_failed(error: &EngineError) {
     use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
     let is_archive = matches!(error.code(), "archive_unavailable" | "archive_corrupt");
     if is_archive
+        || *error == EngineError::SearchUnavailable
         || matches!(
             error,
             NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_)
@@ -625,6 +626,30 @@ pub fn storage_had_failed() {
 /// Sets the gauge that shows whether the node is moving its work and clients to other nodes before it stops.
 pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
+}
+
+/// Reports a tenant's search index: its lag in events and time, its numbers of conversations and contacts, and the
+/// progress of a rebuild.
+pub fn index_state(tenant: &str, lag: (u64, Duration), documents: Option<(u64, u64)>, rebuild_percent: Option<u8>) {
+    gauge!("kaiwa_index_lag_events", "tenant" => tenant.to_owned()).set(lag.0 as f64);
+    gauge!("kaiwa_index_lag_seconds", "tenant" => tenant.to_owned()).set(lag.1.as_secs_f64());
+    let progress = f64::from(rebuild_percent.unwrap_or(100)) / 100.0;
+    gauge!("kaiwa_index_rebuild_progress_ratio", "tenant" => tenant.to_owned()).set(progress);
+    if let Some((conversations, contacts)) = documents {
+        for (kind, count) in [("conversation", conversations), ("contact", contacts)] {
+            gauge!("kaiwa_index_documents", "tenant" => tenant.to_owned(), "kind" => kind).set(count as f64);
+        }
+    }
+}
+
+/// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge` or `remove`.
+pub fn index_error(op: &'static str) {
+    counter!("kaiwa_index_errors_total", "op" => op).increment(1);
+}
+
+/// Records the duration of a query for `conversations` or `contacts`, including its wait for the index.
+pub fn index_query(kind: &'static str, duration: Duration) {
+    histogram!("kaiwa_index_query_duration_seconds", "kind" => kind).record(duration.as_secs_f64());
 }
 
 /// Counts a failure to decrypt a tenant's secret, by reason: `key_unavailable` or `corrupt`.

@@ -147,6 +147,7 @@ impl From<EngineError> for Problem {
             }
             EngineError::Rejected(Rejection::TooManyUploads) => Some(RETRY_AFTER_MS),
             EngineError::NoLeader => Some(100),
+            EngineError::SearchUnavailable => Some(RETRY_AFTER_MS),
             EngineError::OutcomeUnknown => Some(50),
             EngineError::Stopping => Some(500),
             EngineError::EncryptionKeyUnavailable => Some(RETRY_AFTER_MS),
@@ -154,6 +155,7 @@ impl From<EngineError> for Problem {
             EngineError::DiskFull => Some(DISK_FULL_RETRY_MS),
             EngineError::Rejected(_)
             | EngineError::UnknownTenant
+            | EngineError::InvalidSearch(_)
             | EngineError::NotSwitchedOn { .. }
             | EngineError::ArchiveCorrupt(_)
             | EngineError::ArchiveNotCached

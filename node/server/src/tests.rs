@@ -30,6 +30,7 @@ mod roles;
 mod scim;
 mod scoping;
 mod search;
+mod search_index;
 mod secrets;
 mod sessions;
 mod sso;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::engine::{agent_cache, tenants};
+use engine::engine::{agent_cache, indexing, tenants};
 use engine::metadata::MetadataCommand;
 use engine::{Engine, placement};
 use gateway::listener::TlsCertificateStore;
@@ -38,6 +38,9 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     workers.spawn_with("tenants", (engine.clone(), quotas), |(engine, quotas)| {
         tenants::run(engine, quotas)
     });
+    let (settings, data_dir) = (config.search.clone(), config.node.data_dir.clone());
+    let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&settings, &data_dir, &cluster.to_string()));
+    indexing::start(engine, open, config.to_cluster_config().erasure_deadline);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)

@@ -22,6 +22,7 @@
 mod accounts;
 mod archived;
 mod credentials;
+mod search_index;
 pub mod uploads;
 
 use std::collections::BTreeMap;
@@ -50,6 +51,7 @@ use engine::Feature;
 use engine::access_log::AccessLogDedup;
 use engine::engine::encoded;
 use engine::executor::CommandExecutor;
+use engine::index::Indexer;
 use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, RoutingExplanation, SpareCapacity, WaitStatus,
@@ -170,6 +172,7 @@ pub struct InMemoryBackend {
     /// index.
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
+    indexer: Mutex<Option<Arc<Indexer>>>,
     keyring: Keyring,
     archive: archived::ArchiveReads,
 }
@@ -224,6 +227,7 @@ impl InMemoryBackend {
     pub fn restore_state(&self, (bytes, rows): &StoredState) {
         *self.state.write() = State::read(&mut &bytes[..]).unwrap();
         *self.rows.0.lock() = rows.clone();
+        *self.indexer.lock() = None;
     }
 
     /// Replaces the cluster metadata with a copy from [`Self::rows_hash`].
@@ -383,6 +387,9 @@ impl CommandExecutor for InMemoryBackend {
     async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
+        }
+        if query.uses_index() {
+            return self.indexer().answer(self, tenant, &query).await;
         }
         // Return fixed values for the queries that would need a queue manager.
         let estimate = WaitEstimate {
@@ -645,6 +652,7 @@ impl TestNode {
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
             access_log_dedup: AccessLogDedup::default(),
+            indexer: Mutex::default(),
             keyring: Keyring::default(),
             archive: archived::ArchiveReads::default(),
         });

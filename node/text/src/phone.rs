@@ -100,6 +100,25 @@ pub fn to_e164(input: &str, country: Country) -> Option<String> {
     national.filter(is_plausible).map(|number| e164(&number))
 }
 
+/// Returns the other ways in which people write a number in E.164 format: grouped, and as national digits with and
+/// without the trunk prefix. Returns nothing for any other text.
+pub fn written_forms(e164: &str) -> Vec<String> {
+    let is_number = |digits: &&str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    let digits = e164.strip_prefix('+').filter(is_number);
+    let Some(number) = digits.and_then(|_| PhoneNumber::parse(e164, None).ok()) else {
+        return Vec::new();
+    };
+    let national = number.format_as(PhoneNumberFormat::National).into_owned();
+    let mut forms = vec![
+        number.get_national_significant_number(),
+        national.chars().filter(char::is_ascii_digit).collect(),
+        national,
+        number.format_as(PhoneNumberFormat::International).into_owned(),
+    ];
+    forms.dedup();
+    forms
+}
+
 /// Parses digits that start with a country calling code.
 fn valid_international(digits: &str) -> Option<PhoneNumber> {
     let number = PhoneNumber::parse(format!("+{digits}"), None);
@@ -128,6 +147,13 @@ mod tests {
         check("US", "011 44 20 7946 0000", "+442079460000");
         check("US", "2025550123", "+12025550123");
         check("AD", "312345", "+376312345");
+    }
+
+    #[test]
+    fn written_forms_include_the_national_digits() {
+        let forms = ["9012345678", "09012345678", "090-1234-5678", "+81 90-1234-5678"];
+        assert_eq!(written_forms("+819012345678"), forms);
+        assert!(written_forms("hana@example.org").is_empty());
     }
 
     #[test]

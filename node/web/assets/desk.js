@@ -585,11 +585,10 @@ let allFrom = ""; // the page that is shown of everybody's conversations
 
 /** For supervisors: what goes on in the tenant, to look into. */
 async function showAll() {
-  const answer = await api.ask(`/v1/conversations?limit=100${allFrom}`);
+  const answer = await api.ask(`/v1/conversations?status=open&limit=100${allFrom}`);
   if (!answer?.ok) return;
   const { conversations, next_cursor } = await answer.json();
-  const open = conversations.filter(({ phase }) => phase !== "closed");
-  const items = open.map(({ conversation: id, customer, attributes, phase, agent }) => {
+  const items = conversations.map(({ conversation: id, customer, attributes, phase, agent }) => {
     const item = make("li", {}, element("span", "", called(customer, say, attributes)), element("span", "quiet", say.phases[phase] ?? phase),
       element("span", "last", agent ? agentName(agent) : say.nobody));
     if (!chats.has(id) && agent !== me) {
@@ -605,7 +604,7 @@ async function showAll() {
     allFrom = to;
     showAll();
   };
-  $("all-next").onclick = turn(`&cursor=${next_cursor}`);
+  $("all-next").onclick = turn(`&cursor=${encodeURIComponent(next_cursor)}`);
   $("all-first").onclick = turn("");
   $("all").hidden = false;
 }

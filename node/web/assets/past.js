@@ -3,6 +3,12 @@
 import { element, make, moment } from "/web/parts.js";
 import { called } from "/web/person.js";
 
+/** Returns an excerpt as a paragraph in which the matches are marked. */
+function highlighted({ text, highlights }) {
+  const parts = highlights.flatMap(({ start, end }, at) => [text.slice(highlights[at - 1]?.end ?? 0, start), make("mark", {}, text.slice(start, end))]);
+  return make("p", {}, ...parts, text.slice(highlights.at(-1)?.end ?? 0));
+}
+
 /** Minutes and seconds. */
 const lasting = (ms) => (ms == null ? "–" : `${Math.floor(ms / 60000)}:${String(Math.floor(ms / 1000) % 60).padStart(2, "0")}`);
 
@@ -65,8 +71,7 @@ export class Past {
         return;
       }
       list.append(...page.found.map((one) => this.hit(one, back)));
-      const until = page.next_cursor && say.looked_until(moment(page.until_ms, say.code));
-      state.textContent = until || (list.childElementCount ? "" : say.nothing_fits);
+      state.textContent = page.incomplete ? say.search_incomplete : list.childElementCount ? "" : say.nothing_fits;
       further.hidden = !page.next_cursor;
       further.onclick = () => look(page.next_cursor);
     };
@@ -79,7 +84,7 @@ export class Past {
     const { say } = this;
     const began = new Date().setHours(0, 0, 0, 0);
     const figures = new URLSearchParams({ from_ms: began, until_ms: Date.now() + 60000, agent: me });
-    const [report, last] = await Promise.all([`/v1/reports?${figures}`, "/v1/search?mine=true&limit=50"].map(async (path) => {
+    const [report, last] = await Promise.all([`/v1/reports?${figures}`, `/v1/search?assignee=me&status=closed&started_from_ms=${began}&limit=50`].map(async (path) => {
       const answer = await this.api.ask(path);
       return answer?.ok ? answer.json() : null;
     }));
@@ -94,8 +99,7 @@ export class Past {
       [say.thought, stars],
     ].map(([name, value]) => make("div", {}, element("dt", "", name), element("dd", "", String(value))));
     const back = () => this.day(me);
-    const today = last.found.filter(({ conversation }) => conversation.started_at_ms >= began);
-    return this.show(say.how_it_went, make("dl", { className: "figures" }, ...told), make("ul", { className: "found" }, ...today.map((one) => this.hit(one, back))));
+    return this.show(say.how_it_went, make("dl", { className: "figures" }, ...told), make("ul", { className: "found" }, ...last.found.map((one) => this.hit(one, back))));
   }
 
   hit({ conversation: one, excerpts }, back) {
@@ -103,6 +107,6 @@ export class Past {
     const stars = one.rating ? ` · ${"★".repeat(one.rating)}${"☆".repeat(5 - one.rating)}` : "";
     const title = `${called(one.customer, say, one.attributes)} · ${moment(one.started_at_ms, say.code)}${stars}`;
     const button = make("button", { type: "button", onclick: () => this.read(one, { back }) }, title);
-    return make("li", {}, button, ...excerpts.map(({ text }) => element("p", "", text)));
+    return make("li", {}, button, ...excerpts.map(highlighted));
   }
 }

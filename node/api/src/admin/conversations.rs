@@ -3,7 +3,6 @@
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::query::ConversationFilter;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
@@ -16,7 +15,8 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversations::{ConversationListParams, ExplanationParams, detailed_view, explain_routing, page};
+use crate::conversation_list::{ConversationListParams, staff_page};
+use crate::conversations::{ExplanationParams, detailed_view, explain_routing};
 use crate::handling::{AssignBody, OverrideBody};
 use crate::model::explanation::ExplanationResponse;
 
@@ -33,10 +33,11 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// Lists a tenant's conversations.
 ///
-/// You can filter by queue, agent or customer.
+/// The list covers all history, newest first by default.
 ///
 /// # Errors
-/// Returns `bad_parameter` if more than one filter is given or `limit` is out of range.
+/// Returns `bad_parameter` if a parameter is invalid, and `search_unavailable` if the search index is down or too far
+/// behind.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ConversationListParams),
@@ -49,8 +50,7 @@ pub async fn list(
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
-    let filter = params.filter()?.unwrap_or(ConversationFilter::All);
-    page(&state, &admin.within(tenant), filter, &params).await
+    staff_page(&state, &admin.within(tenant), &params).await
 }
 
 /// Retrieves a conversation.

@@ -44,7 +44,7 @@ pub struct ContactBatchRequest {
     pub customers: Vec<ContactBatchItem>,
 }
 
-/// Lists a tenant's contacts, or finds contacts by an address such as an email address.
+/// Lists or searches a tenant's contacts, or finds contacts by an address such as an email address.
 ///
 /// A contact is created when a customer starts a conversation or when details about the customer are first stored.
 ///

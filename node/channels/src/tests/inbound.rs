@@ -76,9 +76,8 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
 }
 
 async fn waiting(rig: &TestNode) -> usize {
-    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
-    let all = page["conversations"].as_array().unwrap();
-    all.iter().filter(|one| one["phase"] == "waiting").count()
+    let page = rig.get("/v1/conversations?status=waiting", &supervisor()).await.ok();
+    page["total"].as_u64().unwrap() as usize
 }
 
 async fn chat_refusal(rig: &TestNode) -> String {

@@ -63,7 +63,7 @@ async fn try_deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&
 async fn deliver(rig: &TestNode, from: &str, headers: &str, thread: Option<&str>, text: &str) -> Value {
     let result = try_deliver(rig, from, headers, thread, text).await;
     assert!(matches!(result, IngestResult::Accepted));
-    let page = rig.get("/v1/conversations", &supervisor()).await.ok();
+    let page = rig.get("/v1/conversations?order=asc", &supervisor()).await.ok();
     for conversation in page["conversations"].as_array().unwrap() {
         let all = entries(rig, id(conversation), &supervisor()).await;
         if all.iter().any(|entry| entry["body"]["text"] == text) {

@@ -254,6 +254,19 @@ impl CustomerRows<'_> {
         Ok(all)
     }
 
+    /// Returns `customer` and every ID that was ever merged with it directly, even if the merge was undone.
+    pub(super) fn ever_merged(&self, customer: CustomerId) -> io::Result<Vec<CustomerId>> {
+        let number = self.number(&customer);
+        let key = |index| fact_key(self.tenant, number, index, 0);
+        let mut all = BTreeSet::from([customer]);
+        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| {
+            if let ContactUpdate::Merge { other, .. } = fact.update {
+                all.extend([fact.customer, other]);
+            }
+        })?;
+        Ok(all.into_iter().collect())
+    }
+
     /// Returns the newest conversation started by the customer with this ID.
     fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())

@@ -1,44 +1,93 @@
-//! The full-text search query.
-
-mod scan;
-
-pub use self::scan::has_search_terms;
+//! The queries that the search index answers. See [`crate::index`].
 
 use std::collections::BTreeSet;
 
+pub use search::{Direction, Sort, SortKey};
+
 use protocol::access::QueueScope;
 use routing::event::{ConversationView, Phase};
-use routing::ids::{AgentId, ConversationId, CustomerId, Millis, Seq};
-use runtime::error::EngineError;
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
+use search::TextQuery;
 use serde::{Deserialize, Serialize};
 
+use super::customers::Profile;
 use super::page::Paged;
-use super::replica::Replica;
 
-/// Searches transcripts, newest first. The search stops after a time limit and returns a cursor for continuing.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Search {
-    /// The words to search for, all of which must occur in a conversation. An empty search matches every conversation
-    /// and uses the customer's closing comment as the excerpt.
-    pub text: String,
-    /// The cursor from the previous result. Only conversations that started before this one are searched.
-    pub before: Option<ConversationId>,
-    /// The maximum number of conversations.
-    pub limit: usize,
-    /// The conversations that the caller may read, or `None` for all.
-    pub reach: Option<SearchScope>,
+/// Returns whether `text` contains at least one word to search for.
+pub fn has_search_terms(text: &str) -> bool {
+    !TextQuery::parse(text).clauses().is_empty()
 }
 
-impl Search {
-    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<SearchResult, EngineError> {
-        let search = scan::Search {
-            state: replica.state,
-            rows: replica.rows,
-            decryptor: &replica.decryptor,
-            shard: replica.shard,
-            tenant: replica.tenant,
-        };
-        search.run(&self)
+/// Returns a page of the conversations that match, out of all history.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Search {
+    /// The words and phrases that must all occur in a conversation. Blank text matches every conversation.
+    pub text: String,
+    /// The other conditions.
+    pub criteria: SearchCriteria,
+    /// The conversations that the caller may read, or `None` for all.
+    pub scope: Option<SearchScope>,
+    /// The order of the results.
+    pub sort: Sort,
+    /// [`PageInfo::next`] of the previous page, or `None` for the first page.
+    pub cursor: Option<String>,
+    /// The maximum page size.
+    pub limit: usize,
+    /// Whether to return excerpts. If `text` is blank, the excerpt is the comment of the customer's rating.
+    pub excerpts: bool,
+}
+
+/// The conditions of a [`Search`], all of which must hold. The default matches every conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchCriteria {
+    /// The acceptable phases. An empty list accepts all.
+    pub phases: Vec<Phase>,
+    /// The assignee. For a closed conversation, this is the last one.
+    pub assignee: Option<AssigneeFilter>,
+    /// The name of a team. It matches the conversations in its queues and those assigned to its members.
+    pub team: Option<String>,
+    /// The current or last queue.
+    pub queue: Option<QueueId>,
+    /// The channel.
+    pub channel: Option<Channel>,
+    /// The tags that a conversation must all have.
+    pub tags: Vec<String>,
+    /// The attributes that a conversation must all have, as (name, value).
+    pub fields: Vec<(String, String)>,
+    /// The disposition code.
+    pub disposition: Option<String>,
+    /// Any ID of the contact. It matches the conversations of all IDs that are merged with it.
+    pub customer: Option<CustomerId>,
+    /// When the conversation started.
+    pub started: TimeBounds,
+    /// When the conversation last changed.
+    pub updated: TimeBounds,
+    /// When the conversation was closed.
+    pub closed: TimeBounds,
+}
+
+/// A condition on a conversation's assignee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AssigneeFilter {
+    /// The conversation has no assignee.
+    Nobody,
+    /// The conversation is offered or assigned to this agent.
+    Agent(AgentId),
+}
+
+/// A range of time. The default sets no condition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeBounds {
+    /// The inclusive lower bound, in Unix milliseconds.
+    pub from_ms: Option<Millis>,
+    /// The exclusive upper bound, in Unix milliseconds.
+    pub until_ms: Option<Millis>,
+}
+
+impl TimeBounds {
+    /// Returns whether there is at least one bound.
+    pub fn is_set(&self) -> bool {
+        self.from_ms.is_some() || self.until_ms.is_some()
     }
 }
 
@@ -57,20 +106,11 @@ pub struct SearchScope {
     pub queues: QueueScope,
     /// Whether the agent may read every conversation in `queues`.
     pub reads_queues: bool,
+    /// The queues whose waiting and snoozed conversations the agent may read, because they can take them.
+    pub own_queues: BTreeSet<QueueId>,
 }
 
 impl SearchScope {
-    /// Returns a scope with only the conversations that were assigned to `agent` when they closed.
-    pub fn last_of(agent: AgentId) -> Self {
-        Self {
-            agent: Some(agent),
-            conversations: BTreeSet::new(),
-            customers: BTreeSet::new(),
-            queues: QueueScope::only([]),
-            reads_queues: false,
-        }
-    }
-
     /// Returns whether the conversation is readable as the history of a customer whom the agent is serving.
     pub fn has_history(&self, view: &ConversationView) -> bool {
         view.phase == Phase::Closed && self.customers.contains(&view.customer) && self.queues.covers(view.queue)
@@ -81,29 +121,59 @@ impl SearchScope {
         self.conversations.contains(&view.conversation)
             || self.agent.is_some_and(|agent| view.features.mentioned.contains(&agent))
     }
+
+    /// Returns whether the conversation is in scope, regardless of who its last assignee was.
+    pub(crate) fn includes(&self, view: &ConversationView) -> bool {
+        let can_be_taken = matches!(view.phase, Phase::Waiting | Phase::Scheduled)
+            && view.queue.is_some_and(|queue| self.own_queues.contains(&queue));
+        can_be_taken
+            || self.is_involved(view)
+            || self.has_history(view)
+            || (self.reads_queues && self.queues.covers(view.queue))
+    }
 }
 
-/// The matching conversations and the continuation cursor of a [`Search`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SearchResult {
-    /// The matches, newest first.
+/// What a page of results from the search index says about the other pages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageInfo {
+    /// The cursor of the next page, or `None` if this is the last one.
+    pub next: Option<String>,
+    /// The number of matches on all pages.
+    pub total: u64,
+    /// Whether matches may be missing, because the index is being rebuilt or cannot read some of its source data.
+    pub incomplete: bool,
+}
+
+/// The output of [`Search`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundConversations {
+    /// The matches, in the requested order.
     pub found: Vec<SearchHit>,
-    /// The cursor for the next search, or `None` if nothing older exists.
-    pub before: Option<ConversationId>,
+    /// The position and size of the result.
+    pub page: PageInfo,
 }
 
-/// A conversation that contains all search words.
+/// The output of [`SearchContacts`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundContacts {
+    /// The matches.
+    pub found: Vec<Profile>,
+    /// The position and size of the result.
+    pub page: PageInfo,
+}
+
+/// A conversation that matches a [`Search`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchHit {
     /// The matching conversation.
     pub view: ConversationView,
-    /// Excerpts from the matching transcript entries. Entries that contain more of the search words come first.
+    /// Excerpts from the matching transcript entries. Those that contain more of the search terms come first.
     pub excerpts: Vec<Excerpt>,
 }
 
 impl Paged for SearchHit {
     fn text_bytes(&self) -> usize {
-        self.view.text_bytes()
+        self.view.text_bytes() + self.excerpts.iter().map(|excerpt| excerpt.text.len()).sum::<usize>()
     }
 }
 
@@ -116,4 +186,47 @@ pub struct Excerpt {
     pub at_ms: Millis,
     /// The text around the match.
     pub text: String,
+    /// The start and end of each match in `text`, in UTF-16 code units.
+    pub highlights: Vec<(usize, usize)>,
+}
+
+/// Returns a page of contacts: the best matches first, or all in an arbitrary but stable order if `text` is blank.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SearchContacts {
+    /// The words and phrases that must all occur in a contact's IDs, addresses or fields.
+    pub text: String,
+    /// The custom fields that a contact must all have, as (name, value).
+    pub fields: Vec<(String, String)>,
+    /// The caller's queues and conversations, or `None` if they see all contacts.
+    pub scope: Option<SearchScope>,
+    /// [`PageInfo::next`] of the previous page, or `None` for the first page.
+    pub cursor: Option<String>,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+/// Returns the state of the index that answers this node's searches.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IndexStatus {
+    /// Whether to discard the index and rebuild it first. The query does not wait for the rebuild.
+    pub rebuild: bool,
+}
+
+/// The state of a tenant's search index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexReport {
+    /// The node that writes the index.
+    pub node: u64,
+    /// Whether all nodes use this index.
+    pub shared: bool,
+    /// The numbers of indexed conversations and contacts, or `None` if the index is unavailable.
+    pub documents: Option<(u64, u64)>,
+    /// The number of feed events since the oldest change that is overdue. Deliberately deferred changes are not.
+    pub lag_events: u64,
+    /// The age of the oldest change that is overdue, in milliseconds.
+    pub lag_ms: u64,
+    /// The estimated progress of a running rebuild, in percent.
+    pub rebuild_percent: Option<u8>,
+    /// The current reason why the index cannot be updated, if any.
+    pub error: Option<String>,
 }

@@ -99,7 +99,14 @@ async fn scope_of(
             customers.extend(contact.others);
         }
     }
+    let own_queues = match &identity.who {
+        IdentityKind::Agent { settings, .. } if identity.has(Permission::ConversationsHandle) => {
+            settings.queues.keys().copied().collect()
+        }
+        _ => BTreeSet::new(),
+    };
     Ok(Some(SearchScope {
+        own_queues,
         agent: identity.agent(),
         conversations,
         customers,

@@ -135,6 +135,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("rate_limited", &[429], Yes, "The caller exceeded a rate limit, or the node is busy with another replay."),
     ("replay_failed", &[422], No, "The recorded traffic could not be simulated under the given policy."),
     ("scanner_unavailable", &[503], Yes, "The virus scanner could not check the file."),
+    ("search_unavailable", &[503], Yes, "The search index is down or too far behind. Chat and routing are not affected."),
     ("session_expired", &[401], No, "The session has expired or was revoked, so the user must sign in again."),
     ("session_required", &[400], No, "The operation needs a session, but the request was authenticated in another way."),
     ("shard_not_local", &[409], No, "This node has no replica of the tenant's shard, so the request must go to a node that has one."),

@@ -191,13 +191,10 @@ async fn agents_see_waiting_conversations_only_in_their_queues() {
         rig.get(&list, &agent("aiko")).await.ok()["conversations"][0]["conversation"],
         id
     );
-    assert_eq!(rig.get(&list, &agent("bert")).await.problem(), (403, "forbidden"));
-    assert_eq!(
-        rig.get("/v1/conversations?customer=ann", &agent("aiko"))
-            .await
-            .problem(),
-        (403, "forbidden")
-    );
+    for path in [list.as_str(), "/v1/conversations?customer=ann"] {
+        let page = rig.get(path, &agent("bert")).await.ok();
+        assert_eq!((&page["conversations"], &page["total"]), (&json!([]), &json!(0)), "{path}");
+    }
     assert_eq!(
         rig.get("/v1/conversations?customer=ann", &customer("ann"))
             .await

@@ -147,6 +147,9 @@ async fn a_team_limits_what_a_supervisor_sees() {
         customers(&rig, "/v1/conversations", "conversations", &sue).await,
         ["bo", "di"]
     );
+    for path in ["/v1/conversations", "/v1/contacts", "/v1/search?text=parcel"] {
+        assert_eq!(rig.get(path, &sue).await.ok()["total"], 2, "{path}");
+    }
     assert_eq!(customers(&rig, "/v1/contacts", "customers", &sue).await, ["bo", "di"]);
     for path in [
         "/v1/search?text=parcel",

@@ -33,17 +33,21 @@ async fn search_finds_open_and_closed_conversations_newest_first() {
     let page = search("parcel", &supervisor()).await;
     assert_eq!(found(&page), ["bob", "ann"], "{page}");
     assert_eq!(page["found"][1]["excerpts"][0]["text"], "Is the PARCEL blue?");
+    assert_eq!(page["found"][1]["excerpts"][0]["highlights"], json!([{"start": 7, "end": 13}]));
     assert_eq!(page.get("next_cursor"), Some(&Value::Null));
     for (text, whose) in [
         ("blue カバン", &["ann"][..]),
         ("ross parcel", &["bob"]),
         ("ross blue", &[]),
+        ("%22parcel blue%22", &["ann"]),
+        ("%22blue parcel%22", &[]),
+        ("plea*", &["bob"]),
     ] {
         assert_eq!(found(&search(text, &supervisor()).await), whose, "{text}");
     }
 
-    // Agents find conversations that are assigned to them, or were when they closed.
-    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["ann"]);
+    // Agents find conversations that wait in their queues, are assigned to them, or were when they closed.
+    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["bob", "ann"]);
     assert_eq!(found(&search("parcel", &agent("bert")).await), Vec::<&str>::new());
     let path = format!("/v1/conversations/{id}");
     rig.post(&format!("{path}/close"), &agent("aiko"), json!({ "epoch": epoch }))
@@ -52,7 +56,7 @@ async fn search_finds_open_and_closed_conversations_newest_first() {
     let finish = json!({ "epoch": epoch });
     rig.post(&format!("{path}/wrap-up/finish"), &agent("aiko"), finish)
         .await;
-    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["ann"]);
+    assert_eq!(found(&search("parcel", &agent("aiko")).await), ["bob", "ann"]);
     rig.get(&format!("{path}/entries"), &agent("aiko")).await.ok();
     assert_eq!(
         rig.get(&format!("{path}/entries"), &agent("bert")).await.problem().0,

@@ -1,0 +1,21 @@
+//! Keeps the search index current, and answers the queries that use it.
+//!
+//! The indexer follows the event feed of each local replica, and replaces the documents of the conversations and
+//! contacts that changed. It works in batches and defers busy conversations. A query waits until the index covers the
+//! feed position at its read barrier. An index that is missing, or does not fit the feed, is rebuilt in the background.
+
+mod answer;
+mod batch;
+mod documents;
+mod filter;
+mod hits;
+mod indexer;
+mod pending;
+mod rebuild;
+mod retention;
+mod source;
+mod tracker;
+mod writer;
+
+pub use self::indexer::Indexer;
+pub use self::source::ReplicaSource;

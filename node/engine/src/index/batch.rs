@@ -1,0 +1,50 @@
+//! The changes that one step of the indexer writes.
+
+use std::time::{Duration, Instant};
+
+use search::Change;
+
+/// The amount of text after which a batch is written.
+const TEXT_BYTES_MAX: usize = 8 << 20;
+/// The number of changes after which a batch is written.
+const CHANGES_MAX: usize = 10_000;
+/// How long each kind of work may add to a batch. It bounds how long one tenant delays the queries of the others.
+const BUILD_TIME: Duration = Duration::from_millis(100);
+
+/// A list of changes with a budget of time and memory.
+pub(super) struct Batch {
+    pub changes: Vec<Change>,
+    /// Whether the changes remove data that must also leave the index's files.
+    pub erases: bool,
+    text_bytes: usize,
+    deadline: Instant,
+}
+
+impl Batch {
+    pub(super) fn new() -> Self {
+        Self {
+            changes: Vec::new(),
+            erases: false,
+            text_bytes: 0,
+            deadline: Instant::now() + BUILD_TIME,
+        }
+    }
+
+    pub(super) fn push(&mut self, change: Change) {
+        if let Change::Conversation(document) = &change {
+            self.text_bytes += document.text.iter().map(String::len).sum::<usize>();
+        }
+        self.changes.push(change);
+    }
+
+    /// Gives the next kind of work its own time, so that none is starved. Returns whether the previous one was cut short.
+    pub(super) fn next_turn(&mut self) -> bool {
+        let was_full = self.is_full();
+        self.deadline = Instant::now() + BUILD_TIME;
+        was_full
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.text_bytes >= TEXT_BYTES_MAX || self.changes.len() >= CHANGES_MAX || Instant::now() >= self.deadline
+    }
+}

@@ -1,0 +1,29 @@
+//! The indexer's access to the local replicas.
+
+use async_trait::async_trait;
+use routing::ids::TenantId;
+use runtime::error::EngineError;
+
+use crate::query::Replica;
+
+/// The local replicas of a node, or of a test double.
+#[async_trait]
+pub trait ReplicaSource: Send + Sync {
+    /// Returns the ID of this node.
+    fn node(&self) -> u64;
+
+    /// Calls `read` with the tenant's local replica, on a thread that may block.
+    ///
+    /// # Errors
+    /// Returns an error if this node has no replica of the tenant, or if `read` fails.
+    async fn read<T, F>(&self, tenant: TenantId, read: F) -> Result<T, EngineError>
+    where
+        T: Send + 'static,
+        F: FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static;
+
+    /// Waits until the tenant's local replica has applied everything that was committed before this call.
+    ///
+    /// # Errors
+    /// Returns an error if the shard has no leader.
+    async fn catch_up(&self, tenant: TenantId) -> Result<(), EngineError>;
+}

@@ -10,6 +10,7 @@
 //! - 4: the node's storage failed.
 
 mod admin;
+mod archive;
 mod audit;
 mod backup;
 mod campaign;
@@ -80,6 +81,9 @@ enum Command {
     /// Initialize, inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Inspect, seal and verify the archive of closed conversations
+    #[command(subcommand)]
+    Archive(archive::ArchiveCommand),
     /// Create, verify and prune backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
@@ -270,6 +274,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Serve(args) => serve(args, async { Ok(()) }),
         Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
+        Command::Archive(command) => block_on(archive::run(command))?,
         Command::Backup(command) => backup::run(command),
         Command::Restore(args) => backup::restore(&args),
         Command::Config(command) => config(command),

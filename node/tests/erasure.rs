@@ -267,7 +267,7 @@ async fn erased_and_redacted_text_is_found_nowhere() {
     })
     .await;
 
-    // The rows are still there, but only the destroyed keys can decrypt them.
+    // The redacted row is still there, but only the destroyed key can decrypt it. The erased rows may be gone already.
     nodes.cluster.stop(1).await.unwrap();
     let remaining = keys(&disk(&nodes, 1));
     assert!(!remaining.is_empty());
@@ -276,7 +276,8 @@ async fn erased_and_redacted_text_is_found_nowhere() {
             let entries = decrypted_entries(&nodes, 1, keys.clone(), conversation);
             entries.iter().any(|entry| entry.contains(WORD))
         };
-        assert!(has_word(&old_keys) && !remaining.iter().any(has_word));
+        assert!(conversation == erased || has_word(&old_keys));
+        assert!(!remaining.iter().any(has_word));
     }
 }
 

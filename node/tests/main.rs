@@ -2,6 +2,7 @@
 //! is slow.
 
 mod api_parity;
+mod archive;
 mod attachments;
 mod audit;
 mod backups;

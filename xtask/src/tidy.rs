@@ -43,7 +43,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("engagement", "channels engine files text webhooks"),
     (
         "server",
-        "analytics api automation channels engagement engine files gateway identity streams voice web webhooks",
+        "analytics api archive automation channels engagement engine files gateway identity streams voice web webhooks",
     ),
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),

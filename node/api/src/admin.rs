@@ -2,6 +2,7 @@
 //! port. The routes that administer one workspace are also served on the public port.
 
 pub mod agents;
+pub mod archive;
 pub mod audit;
 pub mod calendars;
 pub mod cluster;
@@ -46,6 +47,7 @@ use crate::health::NodeControl;
 pub fn routes() -> OpenApiRouter<AppState> {
     let routes = OpenApiRouter::new()
         .merge(cluster::routes())
+        .merge(archive::routes())
         .merge(encryption::routes())
         .merge(tenants::routes())
         .merge(tenant_lifecycle::routes())

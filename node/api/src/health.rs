@@ -32,6 +32,8 @@ pub struct NodeControl {
     pub reload: ReloadFn,
     /// The number of shards to create if a new cluster is initialized on this node without an explicit shard count.
     pub shard_count: u32,
+    /// The node's handle to the archive, or `None` if the node runs without a cluster, as in tests.
+    pub archive: Option<engine::archive::Archive>,
 }
 
 /// The result of checking whether this node should receive traffic.

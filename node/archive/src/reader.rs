@@ -47,7 +47,8 @@ impl Reader {
     /// Fails if the source fails or the footer is damaged.
     pub async fn footer(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Arc<Footer>, ArchiveError> {
         let load = self.load_footer(tenant, object);
-        self.0.footers.get_or_load((tenant, object.id), load).await
+        let footer = self.0.footers.get_or_load((tenant, object.id), load).await;
+        footer.inspect_err(|error| self.report(tenant, error))
     }
 
     /// Returns the block of `object` with this key, or `None` if the object has no such block.
@@ -71,8 +72,14 @@ impl Reader {
             // A slice could keep a much larger network buffer alive, which the cache would not account for.
             verify_block(object.id, key, &stored).map(Bytes::copy_from_slice)
         };
-        let block = self.0.blocks.get_or_load((tenant, object.id, key), load).await?;
-        Ok(Some(block))
+        let block = self.0.blocks.get_or_load((tenant, object.id, key), load).await;
+        block.map(Some).inspect_err(|error| self.report(tenant, error))
+    }
+
+    fn report(&self, tenant: TenantId, error: &ArchiveError) {
+        if let ArchiveError::Corrupt { object, .. } = error {
+            self.0.source.report_corrupt(tenant, *object);
+        }
     }
 
     /// Returns the footer of `object` if it is cached.

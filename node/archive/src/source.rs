@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use routing::archive::ArchiveObject;
+use routing::archive::{ArchiveObject, ObjectId};
 use routing::ids::TenantId;
 
 use crate::error::ArchiveError;
@@ -22,4 +22,7 @@ pub trait Source: Send + Sync + 'static {
         object: &ArchiveObject,
         range: Range<u64>,
     ) -> Result<Bytes, ArchiveError>;
+
+    /// Learns that bytes which this source returned failed their checksum, so that it can turn to another copy.
+    fn report_corrupt(&self, _tenant: TenantId, _id: ObjectId) {}
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use object_store::prefix::PrefixStore;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use routing::archive::{ArchiveObject, ObjectId};
 use routing::ids::TenantId;
@@ -115,6 +116,31 @@ impl Store {
     /// Returns whether all nodes see the same objects, as with a bucket.
     pub fn is_shared(&self) -> bool {
         self.is_shared
+    }
+
+    /// Returns the part of a shared store that belongs to one cluster, so that a restored copy of a cluster never
+    /// deletes the objects of the original. A directory belongs to one node, and is returned as it is.
+    #[must_use]
+    pub fn for_cluster(&self, cluster: u128) -> Self {
+        if !self.is_shared {
+            return self.clone();
+        }
+        let prefixed = PrefixStore::new(self.objects.clone(), format!("{cluster:032x}"));
+        Self::new(Arc::new(prefixed), true)
+    }
+
+    /// Lists the clusters that have objects in a shared store.
+    ///
+    /// # Errors
+    /// Returns [`ArchiveError::Unavailable`] if the store fails.
+    pub async fn clusters(&self) -> Result<Vec<u128>, ArchiveError> {
+        let list = async { self.objects.list_with_delimiter(None).await.map_err(listing_failed) };
+        let prefixes = run("list", None, LIST_TIMEOUT, list).await?.common_prefixes;
+        let names = prefixes
+            .iter()
+            .filter_map(Path::filename)
+            .filter(|name| name.len() == 32);
+        Ok(names.filter_map(|name| u128::from_str_radix(name, 16).ok()).collect())
     }
 
     /// Returns the underlying object store.

@@ -7,6 +7,7 @@ pub mod agent_cache;
 mod backup;
 pub mod indexing;
 mod leader;
+pub(crate) mod local_tenants;
 mod redaction;
 pub mod tenants;
 pub(crate) mod why;
@@ -21,7 +22,7 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::error::{InvalidCommand, ProposeError, ReadError};
 use cluster::limits::COMMAND_MAX_BYTES;
-use cluster::shards::{Lane, Service, Shards};
+use cluster::shards::{CatchUp, Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
@@ -45,12 +46,13 @@ use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::index::Indexer;
+use crate::archive::Archive;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
-    LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
+    ARCHIVE, LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
     REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
@@ -119,6 +121,7 @@ struct Inner {
     shards: Shards,
     replicas: Replicas,
     subscriptions: Subscriptions,
+    archive: Archive,
     agent_cache: AgentCache,
     redaction_rules: RedactionCache,
     draining: AtomicBool,
@@ -138,12 +141,14 @@ struct MetadataRefresh {
 
 impl Engine {
     /// Creates the engine for a cluster node that has already been started.
-    pub fn new(shards: Shards, replicas: Replicas, subscriptions: Subscriptions) -> Self {
+    pub fn new(shards: Shards, replicas: Replicas, subscriptions: Subscriptions, archive: Archive) -> Self {
+        replicas.reads().set_archive(archive.reader().clone());
         Self {
             inner: Arc::new(Inner {
                 shards,
                 replicas,
                 subscriptions,
+                archive,
                 agent_cache: AgentCache::default(),
                 redaction_rules: RedactionCache::default(),
                 draining: AtomicBool::new(false),
@@ -740,6 +745,11 @@ impl Engine {
         &self.inner.shards
     }
 
+    /// Returns this node's handle to the archive.
+    pub fn archive(&self) -> &Archive {
+        &self.inner.archive
+    }
+
     /// Returns the background workers that stop with the node.
     pub fn workers(&self) -> &Workers {
         self.inner.replicas.workers()
@@ -836,6 +846,10 @@ impl Service for NodeService {
             LISTEN => codec::encode(&self.listen(from, &body).await),
             QUERY => codec::encode(&self.query(&body).await),
             WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
+            ARCHIVE => match self.engine.get() {
+                Some(engine) => Box::pin(engine.archive().handle(from, &body)).await,
+                None => Bytes::new(),
+            },
             RIGHTS => {
                 codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))
             }
@@ -851,6 +865,10 @@ impl Service for NodeService {
                 Bytes::new()
             }
         }
+    }
+
+    fn catch_up(&self) -> Option<&dyn CatchUp> {
+        Some(self)
     }
 
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes) {

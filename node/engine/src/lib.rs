@@ -22,6 +22,8 @@
 
 pub mod access_log;
 pub mod actors;
+pub mod archive;
+pub mod archiver;
 pub mod counters;
 pub mod engine;
 pub mod executor;

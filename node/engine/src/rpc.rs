@@ -44,6 +44,9 @@ pub const WAIT_FOR_FEED: u16 = 1008;
 /// The one-way frame that carries a WebRTC [`SignalFrame`] to a shard's leader.
 pub const SIGNAL: u16 = 1010;
 
+/// The RPC that copies objects of the archive between nodes and controls its workers.
+pub const ARCHIVE: u16 = 1020;
+
 /// The version of the agent permissions on a node, as `(process run ID, change counter)`. If it differs from an earlier
 /// value, permissions may have changed.
 pub type PermissionsVersion = (u64, u64);

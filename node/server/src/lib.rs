@@ -37,6 +37,7 @@ use anyhow::{Context, Result, bail};
 use api::ApiFeature;
 use api::health::{self, NodeControl};
 use api::router::Routers;
+use archive::Store;
 use axum::http::Extensions;
 use axum::{Extension, Router};
 use channels::Lmtp;
@@ -46,6 +47,7 @@ use cluster::private;
 use cluster::shards::Shards;
 use engine::Feature;
 use engine::actors::sink::Sinks;
+use engine::archive::Archive;
 use engine::engine::NodeService;
 use engine::feature::install_all;
 use engine::metadata::SharedMetadata;
@@ -265,7 +267,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
             "no encryption key is configured, so anyone who can read the data directory or a backup can read tenants' secrets; set `encryption.keys`"
         );
     }
-    let subscriptions = Subscriptions::new(rand::random(), directory);
+    let subscriptions = Subscriptions::new(rand::random(), directory.clone());
     let cell = Arc::new(OnceLock::new());
     let service = NodeService {
         replicas: replicas.clone(),
@@ -276,10 +278,21 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
         .await
         .context("the node cannot start")?;
     subscriptions.connect(shards.clone(), replicas.workers().clone());
-    let engine = Engine::new(shards, replicas.clone(), subscriptions);
+    // The cluster layer has locked the data directory by now.
+    let stores = open_archive(config).context("archive.url")?;
+    let archive = Archive::new(shards.clone(), directory, stores, config.archive.cache_bytes);
+    let engine = Engine::new(shards, replicas.clone(), subscriptions, archive);
     // The cell is still empty, because only this function sets it.
     let _ = cell.set(engine.clone());
     Ok((engine, replicas, opened))
+}
+
+/// Opens the archive's store and, if that is a bucket, the directory that the node used before.
+fn open_archive(config: &NodeConfig) -> Result<(Store, Option<Store>)> {
+    let store = Store::open(&config.archive, &config.node.data_dir)?;
+    let directory = config.node.data_dir.join("archive");
+    let previous = (store.is_shared() && directory.is_dir()).then(|| Store::directory(&directory));
+    Ok((store, previous.transpose()?))
 }
 
 fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) -> NodeControl {
@@ -296,6 +309,7 @@ fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) 
         }),
         reload: Arc::new(move |dry_run| reloader.reload(dry_run)),
         shard_count: config.cluster.shard_count,
+        archive: Some(engine.archive().clone()),
     }
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     let (settings, data_dir) = (config.search.clone(), config.node.data_dir.clone());
     let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&settings, &data_dir, &cluster.to_string()));
     indexing::start(engine, open, config.to_cluster_config().erasure_deadline);
+    engine::archiver::start(engine, config);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {
         track_time(engine, https)

@@ -582,7 +582,7 @@ async fn restore_objects(
         return Ok(());
     }
     let copies = &BackupObjects::new(Store::at(location)?.root()?, secret);
-    let target = &archive::Store::open(&config.archive, &config.node.data_dir)?.for_cluster(cluster);
+    let target = &archive::Store::open(&config.archive, &config.node.data_dir)?.for_cluster(cluster.0);
     let restore = |object| restore_object(copies, target, object);
     objects::for_each("restoring the archive", needed, restore).await?;
     print_line(&format!("restored {}", summary(needed)));

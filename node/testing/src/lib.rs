@@ -693,6 +693,7 @@ impl TestNode {
             }),
             drain: Arc::new(move || switch.store(true, Ordering::Relaxed)),
             shard_count: 6,
+            archive: None,
         };
         features.push(Arc::new(ApiFeature { node: control }));
         let mut extensions = Extensions::new();

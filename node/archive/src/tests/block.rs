@@ -34,7 +34,10 @@ fn the_overhead_is_the_tag_and_five_bytes() {
 #[test]
 fn damage_or_a_wrong_key_fails_decoding() {
     let block = encode(&KEY, b"a", b"Where is my order?");
-    assert_eq!(decode(&[8; 16], b"a", &block).unwrap_err().kind(), ErrorKind::InvalidData);
+    assert_eq!(
+        decode(&[8; 16], b"a", &block).unwrap_err().kind(),
+        ErrorKind::InvalidData
+    );
     assert!(decode(&KEY, b"b", &block).is_err());
     for bit in 0..block.len() * 8 {
         assert!(decode(&KEY, b"a", &flip(&block, bit)).is_err(), "bit {bit}");

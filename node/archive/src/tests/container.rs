@@ -41,7 +41,10 @@ fn the_layout_is_stable() {
     let mut writer = ContainerWriter::new();
     writer.push(1, b"abc");
     let hex: Vec<String> = writer.finish(b"m").iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex.concat(), "616263e7d18fc701000000000000000000000000000000030000006d0100000001000000c471a30c4b574131");
+    assert_eq!(
+        hex.concat(),
+        "616263e7d18fc701000000000000000000000000000000030000006d0100000001000000c471a30c4b574131"
+    );
 }
 
 #[test]

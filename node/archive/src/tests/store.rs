@@ -27,7 +27,10 @@ async fn objects_are_written_read_listed_and_deleted() {
         assert_eq!(store.exists(TENANT, &object).await, Ok(true));
         assert_eq!(store.exists(TenantId(2), &object).await, Ok(false));
         assert_eq!(store.get(TENANT, &object).await, Ok(bytes.clone()));
-        assert_eq!(store.get_range(TENANT, &object, 2..u64::MAX).await, Ok(bytes.slice(2..)));
+        assert_eq!(
+            store.get_range(TENANT, &object, 2..u64::MAX).await,
+            Ok(bytes.slice(2..))
+        );
         let listed = store.list(TENANT).await.unwrap();
         let listed: Vec<_> = listed.iter().map(|stored| (stored.id, stored.bytes)).collect();
         assert_eq!(listed, [(ID, object.bytes)]);

@@ -68,12 +68,6 @@ impl Engine {
             let _hold = hold;
             tokio::time::sleep(HOLD_LINGER).await;
         });
-        content.map_err(|error| {
-            tracing::warn!(%tenant, %error, "failed to read an archive object for a backup");
-            match error {
-                archive::ArchiveError::Unavailable { .. } => EngineError::ArchiveUnavailable(object.id),
-                _ => EngineError::ArchiveCorrupt(object.id),
-            }
-        })
+        content
     }
 }

@@ -752,7 +752,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.archive.url = Some(v)),
         default: "",
         needed: false,
-        doc: "Location of the archive: `s3://bucket/prefix`, which all nodes share and no other cluster may use, or the \
+        doc: "Location of the archive: `s3://bucket/prefix`, which all nodes share, or the \
               absolute path of a directory that belongs to this node. Defaults to `archive` in `node.data_dir`.",
     },
     Setting {

@@ -179,6 +179,50 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_file_store_requests_total",
         "Requests to the object store, by op (put, get, delete) and outcome: ok, failed. A file whose upload fails stays in the cluster.",
     ),
+    gauge(
+        "kaiwa_archive_unsealed_conversations",
+        "Closed conversations that have left memory and wait to be sealed, on the shards that this node leads. The count stops at about 100,000 per tenant.",
+    ),
+    gauge(
+        "kaiwa_archive_unsealed_age_seconds",
+        "How long the oldest unsealed conversation has waited. It stays below `archive.seal_after_s` while sealing keeps up.",
+    ),
+    gauge(
+        "kaiwa_archive_objects",
+        "Archive objects in the catalogs of this node's replicas.",
+    ),
+    gauge(
+        "kaiwa_archive_bytes",
+        "Total size of the archive objects in the catalogs of this node's replicas.",
+    ),
+    gauge(
+        "kaiwa_archive_pending_bytes",
+        "Size of the archive objects that this node still has to fetch or verify.",
+    ),
+    gauge(
+        "kaiwa_archive_damaged_objects",
+        "Archive objects of which this node found no intact copy, by damage: missing, corrupt.",
+    ),
+    counter(
+        "kaiwa_archive_repairs_total",
+        "Missing or corrupt archive objects that were replaced with an intact copy.",
+    ),
+    counter(
+        "kaiwa_archive_segment_changes_total",
+        "Changes to the archive's segments, by change: sealed, merged, rewritten, expired.",
+    ),
+    counter(
+        "kaiwa_archive_rows_removed_total",
+        "Rows and runs of rows that were removed from the key-value store because they are archived, erased or expired.",
+    ),
+    counter(
+        "kaiwa_archive_objects_deleted_total",
+        "Archive objects that this node deleted from its directory or the bucket.",
+    ),
+    counter(
+        "kaiwa_archive_errors_total",
+        "Failed background operations on the archive, by step: seal, rewrite, fetch, scrub, remove_rows, delete.",
+    ),
     counter(
         "kaiwa_archive_store_requests_total",
         "Operations on the archive's directory or bucket, by op (put, get, head, delete, list) and outcome: ok, unavailable, not_found, corrupt.",

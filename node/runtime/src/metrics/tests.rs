@@ -77,6 +77,14 @@ fn report_everything() {
     file_scanned("clean");
     file_store_call("put", true);
     archive_store_request("put", "ok");
+    archive::unsealed(3, ms);
+    archive::contents(2, 2_000, 1_000);
+    archive::damaged(0, 1);
+    archive::repaired();
+    archive::segment_changed("sealed");
+    archive::rows_removed(4);
+    archive::object_deleted();
+    archive::failed("seal");
     channel_received(true);
     channel_sent("accepted");
     data_keys("current", 1);

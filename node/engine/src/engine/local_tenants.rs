@@ -1,0 +1,76 @@
+//! What the workers of the archive need to know about this node's replicas.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use cluster::shards::CatchUp;
+use cluster::state_machine::ShardId;
+use routing::archive::Catalog;
+use routing::ids::{Millis, TenantId};
+use routing::keys::Keys;
+
+use super::{Engine, NodeService};
+
+/// A tenant on one of this node's replicas, at one log index.
+#[derive(Clone)]
+pub(crate) struct LocalTenant {
+    pub id: TenantId,
+    pub shard: ShardId,
+    /// Whether this node leads the shard and has caught up.
+    pub is_led: bool,
+    pub index: u64,
+    pub at_ms: Millis,
+    pub catalog: Arc<Catalog>,
+    /// It points elsewhere after every erasure, and does not keep erased seeds in memory.
+    pub keys: Weak<Keys>,
+}
+
+impl Engine {
+    pub(crate) fn local_tenants(&self) -> Vec<LocalTenant> {
+        let mut found = Vec::new();
+        for (shard, state) in self.inner.replicas.states() {
+            if !self.inner.shards.is_here(shard) {
+                continue;
+            }
+            let leadership = self.inner.shards.leadership(shard);
+            let is_led = leadership.is_some_and(|leadership| leadership.borrow().ready);
+            let state = state.read();
+            found.extend(state.tenants().map(|(id, tenant)| LocalTenant {
+                id,
+                shard,
+                is_led,
+                index: state.index(),
+                at_ms: state.at_ms(),
+                catalog: tenant.archive().clone(),
+                keys: Arc::downgrade(tenant.keys()),
+            }));
+        }
+        found
+    }
+}
+
+#[async_trait]
+impl CatchUp for NodeService {
+    /// An object that no voter has any longer does not count, or its loss would keep every new node from voting.
+    async fn missing_bytes(&self, shard: ShardId) -> u64 {
+        let Some(archive) = self.engine.get().map(Engine::archive) else {
+            return 1;
+        };
+        let Some(state) = self.replicas.state(shard).filter(|_| !archive.store().is_shared()) else {
+            return 0;
+        };
+        let catalogs: Vec<_> = state
+            .read()
+            .tenants()
+            .map(|(id, tenant)| (id, tenant.archive().clone()))
+            .collect();
+        let mut bytes = 0;
+        for (tenant, catalog) in catalogs {
+            let pending = catalog
+                .iter()
+                .filter(|object| archive.inventory().is_pending(tenant, object.id));
+            bytes += pending.map(|object| object.bytes).sum::<u64>();
+        }
+        bytes
+    }
+}

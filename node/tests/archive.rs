@@ -1,4 +1,4 @@
-//! Checks the life of a segment on a real cluster: sealing, replication, repair, and rewriting after an erasure.
+//! Checks the life of a segment on a real cluster: sealing, replication, repair, rewriting after an erasure, and backup.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -55,7 +55,7 @@ async fn is_readable(nodes: &Nodes, customer: &str, id: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn segment_is_replicated_repaired_and_rewritten() {
     let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "12")];
-    let nodes = Nodes::with_tenant_in(3, PLAIN, &environment).await;
+    let mut nodes = Nodes::with_tenant_in(3, PLAIN, &environment).await;
     let kaiwa = async |command: &str| nodes.cluster.kaiwa(1, &["archive", command]).await;
     let (hanas, mias) = (converse(&nodes, "hana").await, converse(&nodes, "mia").await);
 
@@ -105,5 +105,10 @@ async fn segment_is_replicated_repaired_and_rewritten() {
         })
         .await;
     }
+    assert!(is_readable(&nodes, "mia", &mias).await && !is_readable(&nodes, "hana", &hanas).await);
+
+    // This shares the test because a segment takes a minute to come about.
+    super::backups::back_up_and_restore_archive(&mut nodes).await;
+    assert!((1..=3).all(|node| !objects(&nodes, node).is_empty()));
     assert!(is_readable(&nodes, "mia", &mias).await && !is_readable(&nodes, "hana", &hanas).await);
 }

@@ -132,6 +132,27 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     );
 }
 
+/// Backs up a cluster of three nodes that has archive objects, and replaces it with one that is restored from the backup.
+pub(super) async fn back_up_and_restore_archive(nodes: &mut Nodes) {
+    let backup = nodes.dir().join("backup").display().to_string();
+    let run = |arguments: &[&str]| {
+        let (done, output) = kaiwa(
+            nodes,
+            SECRET,
+            &[&["backup"][..], arguments, &[backup.as_str()][..]].concat(),
+        );
+        assert!(done, "{output}");
+        output
+    };
+    let first = run(&["create"]);
+    assert!(first.contains("copied") && !first.contains("copied 0"), "{first}");
+    let second = run(&["create", "--full"]);
+    assert!(second.contains("copied 0 archive objects"), "{second}");
+    run(&["prune"]);
+    assert!(run(&["verify"]).contains("archive object"));
+    restored(nodes, &backup, &[1, 2, 3], &[]).await;
+}
+
 /// Returns the content of each file of a backup.
 fn files_in(backup: &str) -> BTreeMap<PathBuf, Vec<u8>> {
     let list = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());

@@ -21,8 +21,8 @@ pub mod customers;
 mod evicted;
 pub mod feedback;
 mod files;
-mod kpis;
 mod index_source;
+mod kpis;
 mod leader;
 mod logs;
 mod page;
@@ -35,7 +35,6 @@ mod search;
 mod segments;
 mod settings;
 mod stored;
-mod transcript;
 
 use std::collections::BTreeMap;
 

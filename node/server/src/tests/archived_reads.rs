@@ -8,7 +8,7 @@ use engine::store::block::ArchivedConversation;
 use engine::store::tables::{CLOSED, ENTRIES};
 use routing::ids::ConversationId;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, TestNode, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 use crate::tests::rig;
 
@@ -146,14 +146,22 @@ async fn closed_conversations_are_paged_once_across_segments_and_rows() {
 async fn rating_is_found_in_the_archive() {
     let rig = rig().await;
     closed(&rig, "bob", &["hello"]).await;
-    let path = closed(&rig, "ann", &["hello"]).await;
+    let (id, epoch) = rig.assigned_conversation().await;
+    let (path, aiko, body) = (
+        format!("/v1/conversations/{id}"),
+        agent("aiko"),
+        json!({ "epoch": epoch }),
+    );
+    rig.post(&format!("{path}/close"), &aiko, body.clone()).await.ok();
+    rig.post(&format!("{path}/wrap-up/finish"), &aiko, body).await;
     rig.post(&format!("{path}/rating"), &customer("ann"), json!({ "rating": 4 }))
         .await
         .ok();
     let before = engine::feedback::of(&rig.state, OWN_TENANT, id_of(&path))
         .await
         .unwrap();
-    rig.archive_now().await;
+    let segments = rig.archive_now().await;
+    assert_eq!(segments.iter().map(|segment| segment.items).sum::<u32>(), 2);
     let mut all = Vec::new();
     let range = (ConversationId(0), ConversationId(u128::MAX));
     let collect = |row: query::feedback::FeedbackRow| {

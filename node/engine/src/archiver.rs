@@ -12,6 +12,7 @@
 
 mod cleaner;
 mod fetcher;
+mod reports;
 mod rewrite;
 mod rows;
 mod scrubber;
@@ -62,6 +63,7 @@ pub fn start(engine: &Engine, config: &NodeConfig) {
     workers.spawn_with("archive_sealer", engine.clone(), move |engine| {
         sealer::run(engine, settings)
     });
+    workers.spawn_with("archive_reports", engine.clone(), reports::run);
     workers.spawn_with("archive_fetcher", engine.clone(), fetcher::run);
     workers.spawn_with("archive_rows", engine.clone(), move |engine| {
         rows::run(engine, settings)

@@ -7,7 +7,8 @@ mod builder;
 pub mod intraday;
 pub(crate) mod presence;
 mod request;
-pub(crate) mod rollup;
+mod rollup;
+pub(crate) mod sealing;
 pub(crate) mod source;
 #[cfg(test)]
 mod tests;

@@ -136,6 +136,13 @@ impl Progress {
             report_failure("rewrite", tenant.id, error);
             self.rewrite_after = Instant::now() + REWRITE_RETRY_DELAY.min(settings.erasure_interval);
         }
+        if is_forced {
+            match super::reports::seal(engine, tenant).await {
+                // A rejection means that the worker for reports replaced the same object at the same time.
+                Ok(()) | Err(EngineError::Rejected(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
         Ok(sealed? | rewritten?)
     }
 

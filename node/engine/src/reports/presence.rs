@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use routing::archive::{ArchiveObject, Catalog, ObjectKind};
+use cluster::storage::Eviction;
+use routing::archive::{ArchiveObject, Catalog, ObjectId, ObjectKind};
 use routing::ids::{AgentId, Millis};
 use routing::view::Presence;
 use runtime::error::EngineError;
@@ -127,4 +128,23 @@ pub(crate) fn seal_next(source: &dyn Source, until_ms: Millis) -> Result<Option<
     let is_complete = sealed_until_ms(&*source.current_catalog()?) == sealed_ms;
     let count = hours.values().map(Vec::len).sum();
     Ok(is_complete.then_some((day_ms, count, blocks)))
+}
+
+/// Returns the oldest rows in the table that are on a sealed day, each with that day's object.
+pub(crate) fn replaced_rows(source: &dyn Source) -> Result<Vec<(ObjectId, Eviction)>, EngineError> {
+    let catalog = source.current_catalog()?;
+    let (days, until) = (sealed_days(&catalog), key(source, sealed_until_ms(&catalog)));
+    let mut replaced = Vec::new();
+    for (prefix, row) in source.rows(PRESENCES, &key(source, 0), &until, REPORT_PAGE)? {
+        let (_, at_ms, _) = read_plain::<Change>(&row).map_err(internal)?;
+        if let Some(object) = days.get(&(at_ms - at_ms % DAY_MS)) {
+            let row = Eviction {
+                table: PRESENCES,
+                prefix,
+                up_to_index: object.index,
+            };
+            replaced.push((object.id, row));
+        }
+    }
+    Ok(replaced)
 }

@@ -11,8 +11,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::storage::Eviction;
 use routing::archive::{ArchiveObject, Catalog, ObjectId, ObjectKind};
-use routing::ids::{Millis, TenantId};
+use routing::ids::Millis;
 use routing::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject};
 use runtime::error::EngineError;
 
@@ -353,6 +354,18 @@ pub(crate) fn summarize(source: &dyn Source, rollups: &Rollups, from_ms: Millis)
     Ok(blocks)
 }
 
+/// Returns the days before `until_ms` on which a family has rows in the table, each with its lowest log index.
+fn stored_days(source: &dyn Source, family: Family, until_ms: Millis) -> Result<Vec<(Millis, u64)>, EngineError> {
+    let prefix = |day_ms| report_prefix(source.tenant(), family as u8, day_ms);
+    let (mut days, mut from_ms) = (Vec::new(), 0);
+    while let Some((first, _)) = source.rows(REPORTS, &prefix(from_ms), &prefix(until_ms), 1)?.pop() {
+        let (day_ms, index) = report_position(&first).ok_or_else(|| internal("a key is too short"))?;
+        days.push((day_ms, index));
+        from_ms = day_ms + DAY_MS;
+    }
+    Ok(days)
+}
+
 /// Counts the batches of each day before `until_ms` that are in the overlay up to log index `index`. Counting stops at
 /// `most` per day and family.
 pub(crate) fn overlay_sizes(
@@ -364,25 +377,31 @@ pub(crate) fn overlay_sizes(
 ) -> Result<BTreeMap<Millis, usize>, EngineError> {
     let mut sizes = BTreeMap::new();
     for family in Family::ALL {
-        let key = |day_ms, index| report_key(source.tenant(), family as u8, day_ms, index, 0);
-        let mut from_ms = 0;
-        while let Some((first, _)) = source.rows(REPORTS, &key(from_ms, 0), &key(until_ms, 0), 1)?.pop() {
-            let (day_ms, _) = report_position(&first).ok_or_else(|| internal("a key is too short"))?;
-            let (from, until) = (key(day_ms, rollups.sealed_index(day_ms) + 1), key(day_ms, index + 1));
-            let found = source.rows(REPORTS, &from, &until, most)?.len();
-            if found > 0 {
-                *sizes.entry(day_ms).or_default() += found;
+        for (day_ms, _) in stored_days(source, family, until_ms)? {
+            let after = |index: u64| report_key(source.tenant(), family as u8, day_ms, index + 1, 0);
+            let found = source.rows(REPORTS, &after(rollups.sealed_index(day_ms)), &after(index), most)?;
+            if !found.is_empty() {
+                *sizes.entry(day_ms).or_default() += found.len();
             }
-            from_ms = day_ms + DAY_MS;
         }
     }
     Ok(sizes)
 }
 
-/// Returns the key prefixes in the table of the rows that the rollup of a period covers. A summary covers none.
-pub(crate) fn covered_prefixes(tenant: TenantId, from_ms: Millis, until_ms: Millis) -> Vec<Vec<u8>> {
-    let families = Family::ALL.into_iter().filter(|_| until_ms - from_ms == DAY_MS);
-    families
-        .map(|family| report_prefix(tenant, family as u8, from_ms))
-        .collect()
+/// Returns the rows in the table that a daily rollup covers, each with that rollup.
+pub(crate) fn replaced_rows(source: &dyn Source, rollups: &Rollups) -> Result<Vec<(ObjectId, Eviction)>, EngineError> {
+    let mut replaced = Vec::new();
+    for family in Family::ALL {
+        for (day_ms, index) in stored_days(source, family, Millis::MAX)? {
+            if let Some(object) = rollups.days.get(&day_ms).filter(|object| object.index >= index) {
+                let rows = Eviction {
+                    table: REPORTS,
+                    prefix: report_prefix(source.tenant(), family as u8, day_ms),
+                    up_to_index: object.index,
+                };
+                replaced.push((object.id, rows));
+            }
+        }
+    }
+    Ok(replaced)
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use proptest::prelude::*;
 use protocol::access::QueueScope;
-use routing::archive::{ArchiveObject, Catalog, ObjectId, ObjectKind};
+use routing::archive::{ArchiveObject, Catalog, ObjectId};
 use routing::command::{Author, COMMAND_SCHEMA, Command, Envelope};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject};
@@ -18,8 +18,8 @@ use routing::view::Presence;
 use runtime::error::EngineError;
 
 use super::intraday::IntradayBuilder;
-use super::rollup::{self, Rollups, SUMMARY_MS};
-use super::source::{Blocks, Source};
+use super::sealing::{self, Sealed};
+use super::source::Source;
 use super::{Directory, Grouping, Intervals, ReportBuilder, ReportLine, ReportQuery, presence};
 use crate::store::report_rows::{DAY_MS, ReportBatches};
 use crate::store::tables::{PRESENCES, REPORTS, plain, presence_key, report_position};
@@ -81,51 +81,40 @@ impl Storage {
         }
     }
 
-    fn publish(&mut self, kind: ObjectKind, blocks: Blocks) {
+    fn publish(&mut self, sealed: Sealed) {
         let id = ObjectId(self.blocks.len() as u128);
-        self.blocks.insert(id, blocks.into_iter().collect());
+        self.blocks.insert(id, sealed.blocks.into_iter().collect());
+        self.objects.retain(|object| !sealed.replaces.contains(&object.id));
         self.objects.push(ArchiveObject {
             id,
-            kind,
+            kind: sealed.kind,
             bytes: 0,
             sha256: [0; 32],
-            index: self.index,
-            items: 0,
+            index: sealed.index,
+            items: sealed.items as u32,
             sealed_at_ms: 0,
         });
     }
 
-    fn rollups(&self) -> Rollups {
-        Rollups::of(&self.current_catalog().unwrap(), (0, Millis::MAX))
-    }
-
-    fn seal(&mut self, until_ms: Millis) {
-        let rollups = self.rollups();
-        let days = rollup::overlay_sizes(self, &rollups, until_ms, self.index, 1).unwrap();
-        for from_ms in days.into_keys() {
-            let blocks = rollup::seal_day(self, &rollups, from_ms, self.index).unwrap().unwrap();
-            let until_ms = from_ms + DAY_MS;
-            self.publish(ObjectKind::Reports { from_ms, until_ms }, blocks);
+    fn seal(&mut self, now_ms: Millis) {
+        for day_ms in sealing::due_days(&*self, self.index, now_ms).unwrap() {
+            let sealed = sealing::day(&*self, day_ms, self.index).unwrap().unwrap();
+            self.publish(sealed);
         }
     }
 
     fn summarize(&mut self) {
-        let rollups = self.rollups();
-        let periods: BTreeSet<_> = rollups.days.keys().map(|day_ms| day_ms - day_ms % SUMMARY_MS).collect();
-        for from_ms in periods {
-            let blocks = rollup::summarize(self, &rollups, from_ms).unwrap();
-            let until_ms = from_ms + SUMMARY_MS;
-            self.publish(ObjectKind::Reports { from_ms, until_ms }, blocks);
+        while let Some(sealed) = sealing::next_summary(&*self).unwrap() {
+            self.publish(sealed);
         }
     }
 
     fn evict(&mut self) {
-        for (day_ms, object) in self.rollups().days {
-            for prefix in rollup::covered_prefixes(TENANT, day_ms, day_ms + DAY_MS) {
-                self.rows.retain(|(_, key), _| {
-                    !key.starts_with(&prefix) || report_position(key).is_some_and(|(_, index)| index > object.index)
-                });
-            }
+        for (_, rows) in sealing::replaced_rows(&*self).unwrap() {
+            self.rows.retain(|(table, key), _| {
+                let is_newer = *table == REPORTS && report_position(key).is_some_and(|at| at.1 > rows.up_to_index);
+                *table != rows.table || !key.starts_with(&rows.prefix) || is_newer
+            });
         }
     }
 }
@@ -268,7 +257,7 @@ fn a_report_starts_over_if_a_day_is_sealed_while_it_reads() {
     let (mut storage, directory) = (Storage::default(), Directory::default());
     storage.write(&[handled(START_MS, 1)]);
     let before = storage.current_catalog().unwrap();
-    storage.seal(START_MS + DAY_MS);
+    storage.seal(START_MS + 2 * DAY_MS);
     storage.evict();
     assert!(storage.rows.is_empty());
     let query = all_time(|query| query.by.agent = true);
@@ -385,12 +374,10 @@ fn presence_changes_read_the_same_after_sealing() {
         let key = presence_key(TENANT, change.1, change.0, 0);
         storage.rows.insert((PRESENCES, key), plain(change));
     }
-    while let Some((from_ms, _, blocks)) = presence::seal_next(&storage, START_MS + 3 * DAY_MS + 2).unwrap() {
-        let until_ms = from_ms + DAY_MS;
-        storage.publish(ObjectKind::Presence { from_ms, until_ms }, blocks);
+    while let Some(sealed) = sealing::next_presence(&storage, 1, START_MS + 3 * DAY_MS + 2).unwrap() {
+        storage.publish(sealed);
         assert_eq!(presence::changes(&storage, (0, 2 * START_MS), 10).unwrap(), changes);
-        let end = presence_key(TENANT, until_ms, AgentId(0), 0);
-        storage.rows.retain(|(_, key), _| *key >= end);
+        storage.evict();
     }
     assert_eq!((storage.objects.len(), storage.rows.len()), (2, 1));
     assert_eq!(

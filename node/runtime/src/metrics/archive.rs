@@ -33,6 +33,11 @@ pub fn segment_changed(change: &'static str) {
     counter!("kaiwa_archive_segment_changes_total", "change" => change).increment(1);
 }
 
+/// Counts a report rollup or a day of presence changes that entered the catalog.
+pub fn report_sealed() {
+    counter!("kaiwa_archive_reports_sealed_total").increment(1);
+}
+
 /// Counts rows and runs of rows that were removed from the key-value store.
 pub fn rows_removed(rows: usize) {
     counter!("kaiwa_archive_rows_removed_total").increment(rows as u64);

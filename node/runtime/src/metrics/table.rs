@@ -216,12 +216,16 @@ pub const METRICS: &[Metric] = &[
         "Rows and runs of rows that were removed from the key-value store because they are archived, erased or expired.",
     ),
     counter(
+        "kaiwa_archive_reports_sealed_total",
+        "Report rollups and days of presence changes that this node added to the archive.",
+    ),
+    counter(
         "kaiwa_archive_objects_deleted_total",
         "Archive objects that this node deleted from its directory or the bucket.",
     ),
     counter(
         "kaiwa_archive_errors_total",
-        "Failed background operations on the archive, by step: seal, rewrite, fetch, scrub, remove_rows, delete.",
+        "Failed background operations on the archive, by step: seal, seal_reports, rewrite, fetch, scrub, remove_rows, delete.",
     ),
     counter(
         "kaiwa_archive_store_requests_total",
@@ -397,12 +401,31 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_data_keys",
         "Tenants' data keys, by state: current (wrapped with this node's first encryption key), previous (with another of its keys), unwrapped (stored without encryption), unavailable (this node lacks the key).",
     ),
-    expiring_gauge("kaiwa_index_lag_events", "Feed events since the oldest change that is overdue for the search index, by tenant."),
-    expiring_gauge("kaiwa_index_lag_seconds", "Age of the oldest change that is overdue for the search index, by tenant."),
-    expiring_gauge("kaiwa_index_documents", "Documents in the search index, by tenant and kind: conversation, contact."),
-    expiring_gauge("kaiwa_index_rebuild_progress_ratio", "Estimated progress of rebuilding the search index, by tenant. It is 1 when the index is complete."),
-    counter("kaiwa_index_errors_total", "Failed operations of the search index, by op: open, read, write, query, purge, remove."),
-    histogram("kaiwa_index_query_duration_seconds", None, "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts."),
+    expiring_gauge(
+        "kaiwa_index_lag_events",
+        "Feed events since the oldest change that is overdue for the search index, by tenant.",
+    ),
+    expiring_gauge(
+        "kaiwa_index_lag_seconds",
+        "Age of the oldest change that is overdue for the search index, by tenant.",
+    ),
+    expiring_gauge(
+        "kaiwa_index_documents",
+        "Documents in the search index, by tenant and kind: conversation, contact.",
+    ),
+    expiring_gauge(
+        "kaiwa_index_rebuild_progress_ratio",
+        "Estimated progress of rebuilding the search index, by tenant. It is 1 when the index is complete.",
+    ),
+    counter(
+        "kaiwa_index_errors_total",
+        "Failed operations of the search index, by op: open, read, write, query, purge, remove.",
+    ),
+    histogram(
+        "kaiwa_index_query_duration_seconds",
+        None,
+        "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts.",
+    ),
     counter(
         "kaiwa_unseal_failures_total",
         "Failures to decrypt a tenant's secret, by reason: key_unavailable, corrupt.",

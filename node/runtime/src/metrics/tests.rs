@@ -83,6 +83,7 @@ fn report_everything() {
     archive::repaired();
     archive::segment_changed("sealed");
     archive::rows_removed(4);
+    archive::report_sealed();
     archive::object_deleted();
     archive::failed("seal");
     channel_received(true);

@@ -7,6 +7,7 @@
 mod archive;
 pub mod kinds;
 pub mod reference;
+pub mod search;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -314,6 +315,8 @@ pub struct NodeConfig {
     pub egress: Allowlist,
     /// The mail server for invitations and password resets.
     pub mail: MailSettings,
+    /// The search engine.
+    pub search: search::SearchSettings,
     /// The log filter and output format.
     pub log: LogSettings,
     /// The settings for exporting OpenTelemetry traces.
@@ -565,6 +568,7 @@ impl<'a> Draft<'a> {
         self.finish_files(errors);
         self.finish_archive(errors);
         self.finish_mail(errors);
+        self.finish_search(errors);
         self.finish_tls(errors);
         errors.is_empty().then_some(self.config)
     }
@@ -708,6 +712,16 @@ impl<'a> Draft<'a> {
             let hint = "use `s3://bucket/prefix` or the absolute path of a directory";
             errors.add(self.place_of(path), path, "not a bucket or a directory", hint);
         }
+    }
+
+    fn finish_search(&self, errors: &mut InputErrors) {
+        let (missing, given) = match (&self.config.search.username, &self.config.search.password) {
+            (Some(_), None) => ("search.password", "search.username"),
+            (None, Some(_)) => ("search.username", "search.password"),
+            _ => return,
+        };
+        let hint = format!("it is required if `{given}` is set");
+        errors.add(self.place_of(given), missing, "missing", hint);
     }
 
     fn finish_mail(&self, errors: &mut InputErrors) {

@@ -658,6 +658,11 @@ pub fn unseal_failure(reason: &'static str) {
     counter!("kaiwa_unseal_failures_total", "reason" => reason).increment(1);
 }
 
+/// Counts an embedded search index that was deleted because it was unusable.
+pub fn search_index_discarded() {
+    counter!("kaiwa_search_indexes_discarded_total").increment(1);
+}
+
 /// Sets the number of tenants' data keys in one state: `current`, `previous`, `unwrapped` or `unavailable`.
 pub fn data_keys(state: &'static str, count: usize) {
     gauge!("kaiwa_data_keys", "state" => state).set(count as f64);

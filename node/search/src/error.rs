@@ -12,7 +12,13 @@ pub enum SearchError {
     /// The cursor is malformed, or belongs to a query with another sort order.
     #[error("the cursor is not valid for this query")]
     InvalidCursor,
-    /// A prefix matches too many words, or the query has too many conditions.
-    #[error("the search is too broad: use a longer prefix or fewer conditions")]
+    /// A prefix matches too many words, or the query has too many words.
+    #[error("the search is too broad: use a longer prefix or fewer words")]
     TooBroad,
+}
+
+impl SearchError {
+    pub(crate) fn unavailable(cause: impl std::fmt::Display) -> Self {
+        Self::Unavailable(cause.to_string())
+    }
 }

@@ -24,8 +24,8 @@ pub trait SearchIndex: Send + Sync + 'static {
     /// are older than what it holds, so that a deposed leader does no harm.
     ///
     /// # Errors
-    /// Returns [`SearchError::Missing`] if the index does not exist. After any other error, resume from
-    /// [`position`](Self::position), which may have moved back.
+    /// Returns [`SearchError::Missing`] if the index does not exist. After any other error, some of the changes may
+    /// have been applied, and the call can be repeated.
     async fn apply(&self, tenant: TenantId, changes: Vec<Change>, position: Position) -> Result<(), SearchError>;
 
     /// Returns the position from which to resume, or `None` if the index must be rebuilt.

@@ -1,20 +1,46 @@
 //! The search index, with tantivy and OpenSearch engines.
 //!
 //! The index holds one document per conversation and one per contact. It is derived data: it returns only IDs, and it
-//! can be rebuilt at any time. Use [`SearchIndex`] to write and query it, and [`text`] to parse what people type and to
-//! highlight the results.
+//! can be rebuilt at any time. [`open`] returns the configured [`SearchIndex`], and [`TantivyIndex::in_memory`] returns
+//! one for tests. Use [`text`] to parse what people type and to highlight the results.
 //!
-//! `search::open(&config.search, &data_dir, &cluster_id)` returns the configured engine as an `Arc<dyn SearchIndex>`,
-//! and `TantivyIndex::in_memory()` returns one for tests.
+//! Documents and queries are reduced to the same records and conditions for both engines, which only translate them.
 
+#[cfg(test)]
+mod conformance;
 pub mod document;
+mod embedded;
 mod error;
 mod index;
+mod opensearch;
+mod plan;
 pub mod query;
+mod record;
+#[cfg(test)]
+mod samples;
 pub mod text;
 
+use std::path::Path;
+use std::sync::Arc;
+
+use runtime::config::search::SearchSettings;
+
 pub use self::document::{Change, ContactDocument, ConversationDocument, Position};
+pub use self::embedded::TantivyIndex;
 pub use self::error::SearchError;
 pub use self::index::SearchIndex;
+pub use self::opensearch::OpenSearchIndex;
 pub use self::query::{ContactQuery, ConversationQuery, Direction, Filter, Page, Query, Sort, SortKey, TimeField};
 pub use self::text::TextQuery;
+
+/// Returns the engine that the `[search]` settings select. It neither connects to a server nor opens an index.
+///
+/// # Errors
+/// Returns an error if the OpenSearch client cannot be created, for example because its CA file is invalid.
+pub fn open(settings: &SearchSettings, data_dir: &Path, cluster_id: &str) -> Result<Arc<dyn SearchIndex>, SearchError> {
+    if settings.opensearch_url.is_some() {
+        Ok(Arc::new(OpenSearchIndex::new(settings, cluster_id)?))
+    } else {
+        Ok(Arc::new(TantivyIndex::new(data_dir.join("search"))))
+    }
+}

@@ -83,6 +83,11 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "mail",
         "The mail server for invitations and password resets. Without one, administrators copy the links.",
     ),
+    (
+        "search",
+        "The search engine, which is embedded unless OpenSearch is configured. These settings must be the same on all \
+         nodes.",
+    ),
     ("log", "Log output. Logs never contain message bodies or tokens."),
     (
         "tracing",
@@ -863,6 +868,56 @@ pub const SETTINGS: &[Setting] = &[
         doc: "Password that belongs to `username`. Prefer its environment variable. It is redacted in all output.",
     },
     Setting {
+        section: "search",
+        key: "opensearch_url",
+        kind: Kind::Url(|d, v| d.config.search.opensearch_url = Some(v)),
+        default: "",
+        needed: false,
+        doc: "URL of an OpenSearch cluster. If not set, each node keeps its own index in `search/` in its data \
+              directory.",
+    },
+    Setting {
+        section: "search",
+        key: "username",
+        kind: Kind::Text(|d, v| d.config.search.username = Some(v)),
+        default: "",
+        needed: false,
+        doc: "User name for HTTP basic authentication with OpenSearch.",
+    },
+    Setting {
+        section: "search",
+        key: "password",
+        kind: Kind::Secret(|d, v| d.config.search.password = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Password that belongs to `username`. Prefer its environment variable. It is redacted in all output.",
+    },
+    Setting {
+        section: "search",
+        key: "ca_file",
+        kind: Kind::Path(|d, v| d.config.search.ca_file = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Certificates (PEM) of the authorities to trust for OpenSearch, instead of those of the system.",
+    },
+    Setting {
+        section: "search",
+        key: "timeout_ms",
+        kind: Kind::Integer(100, 600_000, |d, v| d.config.search.timeout_ms = v),
+        default: "10000",
+        needed: false,
+        doc: "Timeout in milliseconds for a search or a write to OpenSearch.",
+    },
+    Setting {
+        section: "search",
+        key: "shards",
+        kind: Kind::Integer(1, 1_024, |d, v| d.config.search.shards = v),
+        default: "1",
+        needed: false,
+        doc: "Number of primary shards of each tenant's OpenSearch index. A change takes effect when the index is \
+              rebuilt.",
+    },
+    Setting {
         section: "log",
         key: "filter",
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
@@ -968,6 +1023,7 @@ pub fn blank() -> NodeConfig {
         archive: super::ArchiveSettings::default(),
         egress: Allowlist::default(),
         mail: super::MailSettings::default(),
+        search: super::search::SearchSettings::default(),
         log: LogSettings {
             filter: String::new(),
             format: LogFormat::Text,

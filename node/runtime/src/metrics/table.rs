@@ -427,6 +427,10 @@ pub const METRICS: &[Metric] = &[
         "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts.",
     ),
     counter(
+        "kaiwa_search_indexes_discarded_total",
+        "Embedded search indexes that must be rebuilt because they were corrupt, incomplete or of another version.",
+    ),
+    counter(
         "kaiwa_unseal_failures_total",
         "Failures to decrypt a tenant's secret, by reason: key_unavailable, corrupt.",
     ),
@@ -663,6 +667,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_blocked_total", &[("by", "network")]),
     ("kaiwa_quota_rejections_total", &[]),
     ("kaiwa_tenants_deleted_total", &[]),
+    ("kaiwa_search_indexes_discarded_total", &[]),
     ("kaiwa_unseal_failures_total", &[("reason", "key_unavailable")]),
     ("kaiwa_unseal_failures_total", &[("reason", "corrupt")]),
     ("kaiwa_config_reloads_total", &[("result", "ok")]),

@@ -31,6 +31,7 @@ fn report_everything() {
     assign_duration("longest_idle", ms);
     assign_decision("longest_idle", "applied");
     offer_timeout();
+    search_index_discarded();
     reassignment("no_reply");
     invariant_violation('C');
     rule_failures("acme", 1);

@@ -67,6 +67,14 @@ impl TextQuery {
         Self { clauses, has_input }
     }
 
+    #[cfg(test)]
+    pub(crate) fn from_clause(clause: Clause) -> Self {
+        Self {
+            clauses: vec![clause],
+            has_input: true,
+        }
+    }
+
     /// Returns whether the text was blank, so that the query matches every document.
     pub fn is_empty(&self) -> bool {
         !self.has_input

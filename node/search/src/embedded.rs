@@ -1,0 +1,204 @@
+//! The embedded engine, with one tantivy index per tenant.
+
+mod collector;
+mod directory;
+mod schema;
+mod slot;
+mod tenant_index;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::num::NonZero;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::{fs, io, thread};
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use routing::ids::{ConversationId, CustomerId, TenantId};
+use tokio::sync::Semaphore;
+
+use self::slot::Slot;
+use crate::document::{Change, Position};
+use crate::error::SearchError;
+use crate::index::SearchIndex;
+use crate::plan::{Hits, Plan};
+use crate::query::{ContactQuery, ConversationQuery, Page};
+use crate::record::Kind;
+
+/// The number of tenants that can write at the same time. Each needs an arena of up to 15 MB.
+const CONCURRENT_WRITES: usize = 4;
+
+/// How far below the node's priority searches run, as a nice value.
+const SEARCH_NICENESS: i32 = 10;
+
+/// How far below the node's priority writes run. It is less than for searches, so that the index keeps up under load.
+const WRITE_NICENESS: i32 = 5;
+
+/// The embedded search engine.
+///
+/// A tenant's index is opened on first use and closed when it is idle. All work runs on threads with a lower priority
+/// than the rest of the node.
+pub struct TantivyIndex {
+    /// The parent of the tenants' directories, or `None` to keep everything in memory.
+    root: Option<PathBuf>,
+    slots: Mutex<BTreeMap<TenantId, Arc<Slot>>>,
+    searches: Arc<Semaphore>,
+    writes: Arc<Semaphore>,
+}
+
+impl TantivyIndex {
+    /// Returns an engine that stores each tenant's index in a subdirectory of `root`.
+    pub fn new(root: PathBuf) -> Self {
+        Self::with_root(Some(root))
+    }
+
+    /// Returns an engine that keeps its indexes in memory, for tests.
+    pub fn in_memory() -> Self {
+        Self::with_root(None)
+    }
+
+    fn with_root(root: Option<PathBuf>) -> Self {
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        Self {
+            root,
+            slots: Mutex::default(),
+            // At least two, so that one slow search does not block every list.
+            searches: Arc::new(Semaphore::new((cores / 2).clamp(2, 8))),
+            writes: Arc::new(Semaphore::new(CONCURRENT_WRITES)),
+        }
+    }
+
+    fn slot(&self, tenant: TenantId) -> Arc<Slot> {
+        let create = || {
+            Arc::new(Slot::new(
+                tenant,
+                self.root.as_ref().map(|root| root.join(tenant.to_string())),
+            ))
+        };
+        Arc::clone(self.slots.lock().entry(tenant).or_insert_with(create))
+    }
+
+    async fn write(
+        &self,
+        tenant: TenantId,
+        job: impl FnOnce(&Arc<Slot>) -> Result<(), SearchError> + Send + 'static,
+    ) -> Result<(), SearchError> {
+        let slot = self.slot(tenant);
+        // The job holds the guards, because it keeps running if the caller is canceled.
+        let turn = Arc::clone(&slot.write_order).lock_owned().await;
+        let permit = Arc::clone(&self.writes).acquire_owned().await;
+        run_blocking(WRITE_NICENESS, move || {
+            let _guards = (turn, permit);
+            job(&slot)
+        })
+        .await
+    }
+
+    async fn search(&self, tenant: TenantId, plan: &Plan) -> Result<Hits, SearchError> {
+        let (slot, plan) = (self.slot(tenant), plan.clone());
+        let permit = Arc::clone(&self.searches).acquire_owned().await;
+        run_blocking(SEARCH_NICENESS, move || {
+            let _permit = permit;
+            slot.run(|index| index.search(&plan))
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl SearchIndex for TantivyIndex {
+    fn is_shared(&self) -> bool {
+        false
+    }
+
+    async fn apply(&self, tenant: TenantId, changes: Vec<Change>, position: Position) -> Result<(), SearchError> {
+        self.write(tenant, move |slot| slot.run(|index| index.apply(changes, position)))
+            .await
+    }
+
+    async fn position(&self, tenant: TenantId) -> Result<Option<Position>, SearchError> {
+        let slot = self.slot(tenant);
+        run_blocking(WRITE_NICENESS, move || slot.position()).await
+    }
+
+    async fn search_conversations(
+        &self,
+        tenant: TenantId,
+        query: &ConversationQuery,
+    ) -> Result<Page<ConversationId>, SearchError> {
+        let plan = Plan::new(Kind::Conversation, query)?;
+        let found = self.search(tenant, &plan).await?;
+        Ok(plan.page(found, |hit| Some(ConversationId(hit.id))))
+    }
+
+    async fn search_contacts(&self, tenant: TenantId, query: &ContactQuery) -> Result<Page<CustomerId>, SearchError> {
+        let plan = Plan::new(Kind::Contact, query)?;
+        let found = self.search(tenant, &plan).await?;
+        Ok(plan.page(found, |hit| hit.customer))
+    }
+
+    async fn purge(&self) -> Result<(), SearchError> {
+        let mut result = Ok(());
+        for tenant in self.tenants().await? {
+            let slot = self.slot(tenant);
+            match run_blocking(WRITE_NICENESS, move || slot.run(|index| index.purge())).await {
+                // An unusable index was deleted, which also removes its documents.
+                Ok(()) | Err(SearchError::Missing) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    async fn clear(&self, tenant: TenantId) -> Result<(), SearchError> {
+        self.write(tenant, |slot| slot.clear()).await
+    }
+
+    async fn remove(&self, tenant: TenantId) -> Result<(), SearchError> {
+        self.write(tenant, |slot| slot.remove()).await
+    }
+
+    async fn tenants(&self) -> Result<Vec<TenantId>, SearchError> {
+        let root = self.root.clone();
+        let slots = self.slots.lock().clone();
+        run_blocking(WRITE_NICENESS, move || {
+            let Some(root) = root else {
+                return Ok(slots.keys().copied().filter(|tenant| slots[tenant].is_open()).collect());
+            };
+            let entries = match fs::read_dir(root) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+                entries => entries.map_err(SearchError::unavailable)?,
+            };
+            let mut tenants = Vec::new();
+            for entry in entries {
+                let name = entry.map_err(SearchError::unavailable)?.file_name();
+                tenants.extend(name.to_string_lossy().parse::<TenantId>().ok());
+            }
+            tenants.sort_unstable();
+            Ok(tenants)
+        })
+        .await
+    }
+}
+
+/// Runs a job on a new thread with a lower priority, which the threads that tantivy starts inherit. Tokio's blocking
+/// threads cannot run the job themselves, because they could never raise their priority again.
+async fn run_blocking<T: Send + 'static>(
+    niceness: i32,
+    job: impl FnOnce() -> Result<T, SearchError> + Send + 'static,
+) -> Result<T, SearchError> {
+    let task = tokio::task::spawn_blocking(move || {
+        let worker = thread::Builder::new().name("search".to_owned()).spawn(move || {
+            // Other systems have only one priority for the whole process.
+            if cfg!(target_os = "linux") {
+                let _ = rustix::process::nice(niceness);
+            }
+            job()
+        });
+        let outcome = worker.map_err(SearchError::unavailable)?.join();
+        outcome.unwrap_or_else(|_| Err(SearchError::unavailable("the search thread panicked")))
+    });
+    task.await.map_err(SearchError::unavailable)?
+}

@@ -1,0 +1,260 @@
+//! A tantivy directory whose commits do not wait for the disk.
+//!
+//! tantivy makes changes searchable only by committing, and its own directory syncs more than ten times per commit.
+//! This one writes files without syncing and keeps `meta.json` in memory. A checkpoint syncs the files that still exist
+//! and then writes `meta.json`. The previous checkpoint's files are kept until then, so the disk always holds a
+//! complete commit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
+use tantivy::directory::{
+    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, ManagedDirectory, MmapDirectory, TerminatingWrite,
+    WatchCallback, WatchHandle, WritePtr,
+};
+
+/// The file that lists a commit's segments and holds its payload.
+pub(super) const META_FILE: &str = "meta.json";
+
+/// tantivy's list of the files that it may delete. It is built from the directory's contents and never stored.
+const MANAGED_FILE: &str = ".managed.json";
+
+#[derive(Clone, Debug)]
+pub(super) struct CheckpointedDirectory {
+    path: PathBuf,
+    disk: MmapDirectory,
+    state: Arc<Mutex<State>>,
+    /// Locked for the duration of a checkpoint.
+    backlog: Arc<Mutex<Backlog>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The contents of [`META_FILE`] and [`MANAGED_FILE`].
+    metadata: BTreeMap<PathBuf, Vec<u8>>,
+    /// The files that no checkpoint refers to, and whether each is completely written.
+    new_files: BTreeMap<PathBuf, bool>,
+    /// The deleted files that the last checkpoint may refer to.
+    obsolete: Vec<PathBuf>,
+    is_dirty: bool,
+    is_closed: bool,
+}
+
+/// The remaining work of a checkpoint. If it fails, the next checkpoint takes over.
+#[derive(Debug, Default)]
+struct Backlog {
+    unsynced: Vec<PathBuf>,
+    obsolete: Vec<PathBuf>,
+}
+
+impl CheckpointedDirectory {
+    pub(super) fn open(path: &Path) -> tantivy::Result<Self> {
+        let disk = MmapDirectory::open(path)?;
+        let (mut state, mut managed) = (State::default(), BTreeSet::new());
+        for entry in fs::read_dir(path)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if name == META_FILE {
+                state.metadata.insert(META_FILE.into(), fs::read(path.join(META_FILE))?);
+            } else if !name.starts_with('.') {
+                managed.insert(name);
+            }
+        }
+        state
+            .metadata
+            .insert(MANAGED_FILE.into(), serde_json::to_vec(&managed)?);
+        Ok(Self {
+            path: path.to_owned(),
+            disk,
+            state: Arc::new(Mutex::new(state)),
+            backlog: Arc::default(),
+        })
+    }
+
+    /// Returns whether the directory is open and was not deleted.
+    pub(super) fn is_usable(&self) -> bool {
+        let is_closed = self.state.lock().is_closed;
+        !is_closed && has_index(&self.path)
+    }
+
+    /// Returns whether anything changed since the last checkpoint.
+    pub(super) fn is_dirty(&self) -> bool {
+        self.state.lock().is_dirty
+    }
+
+    /// Rejects all further changes, so that a merge that is still running cannot touch the next index at this path.
+    pub(super) fn close(&self) {
+        let _checkpoint = self.backlog.lock();
+        self.state.lock().is_closed = true;
+    }
+
+    /// Makes the latest commit durable, and deletes the files that only earlier commits needed.
+    pub(super) fn checkpoint(&self) -> io::Result<()> {
+        let mut backlog = self.backlog.lock();
+        let meta = {
+            let mut state = self.state.lock();
+            state.check_open()?;
+            if !std::mem::take(&mut state.is_dirty) {
+                return Ok(());
+            }
+            state.new_files.retain(|file, is_complete| {
+                if *is_complete {
+                    backlog.unsynced.push(file.clone());
+                }
+                !*is_complete
+            });
+            backlog.obsolete.append(&mut state.obsolete);
+            state.metadata.get(Path::new(META_FILE)).cloned().unwrap_or_default()
+        };
+        let result = self.persist(&mut backlog, &meta);
+        if result.is_err() {
+            self.state.lock().is_dirty = true;
+        }
+        result
+    }
+
+    fn persist(&self, backlog: &mut Backlog, meta: &[u8]) -> io::Result<()> {
+        while let Some(file) = backlog.unsynced.last() {
+            let outcome = match File::open(self.path.join(file)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                opened => opened.and_then(|file| file.sync_data()),
+            };
+            if let Err(error) = outcome {
+                // The file's data is lost, even if another attempt to sync it would succeed.
+                self.state.lock().is_closed = true;
+                return Err(error);
+            }
+            backlog.unsynced.pop();
+        }
+        self.disk.sync_directory()?;
+        self.disk.atomic_write(Path::new(META_FILE), meta)?;
+        self.disk.sync_directory()?;
+        while let Some(file) = backlog.obsolete.last() {
+            match fs::remove_file(self.path.join(file)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => backlog.obsolete.pop(),
+            };
+        }
+        Ok(())
+    }
+
+    /// Returns whether those of the files that exist match their checksums.
+    pub(super) fn verify(&self, files: impl IntoIterator<Item = PathBuf>) -> tantivy::Result<bool> {
+        // Separate mappings keep the pages from staying in the resident memory of the process.
+        let disk = ManagedDirectory::wrap(Box::new(MmapDirectory::open(&self.path)?))?;
+        for file in files {
+            match disk.validate_checksum(&file) {
+                Ok(true) | Err(OpenReadError::FileDoesNotExist(_)) => {}
+                Ok(false) => return Ok(false),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Returns `false` if the directory or its metadata was deleted.
+pub(super) fn has_index(path: &Path) -> bool {
+    path.join(META_FILE).try_exists().unwrap_or(true)
+}
+
+impl State {
+    fn check_open(&self) -> io::Result<()> {
+        if self.is_closed {
+            return Err(io::Error::other("the index is closed"));
+        }
+        Ok(())
+    }
+}
+
+impl Directory for CheckpointedDirectory {
+    fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
+        self.disk.get_file_handle(path)
+    }
+
+    fn delete(&self, path: &Path) -> Result<(), DeleteError> {
+        let mut state = self.state.lock();
+        if state.is_closed {
+            return Ok(());
+        }
+        if state.new_files.remove(path).is_some() {
+            return self.disk.delete(path);
+        }
+        state.obsolete.push(path.to_owned());
+        state.is_dirty = true;
+        Ok(())
+    }
+
+    fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {
+        let is_metadata = self.state.lock().metadata.contains_key(path);
+        Ok(is_metadata || self.disk.exists(path)?)
+    }
+
+    fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
+        let mut state = self.state.lock();
+        let file = state
+            .check_open()
+            .and_then(|()| File::create_new(self.path.join(path)))
+            .map_err(|error| OpenWriteError::wrap_io_error(error, path.to_owned()))?;
+        state.new_files.insert(path.to_owned(), false);
+        Ok(BufWriter::new(Box::new(UnsyncedFile {
+            file,
+            path: path.to_owned(),
+            state: Arc::clone(&self.state),
+        })))
+    }
+
+    fn atomic_read(&self, path: &Path) -> Result<Vec<u8>, OpenReadError> {
+        let data = self.state.lock().metadata.get(path).cloned();
+        data.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))
+    }
+
+    fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
+        let mut state = self.state.lock();
+        state.check_open()?;
+        state.metadata.insert(path.to_owned(), data.to_vec());
+        state.is_dirty |= path == Path::new(META_FILE);
+        Ok(())
+    }
+
+    fn sync_directory(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn acquire_lock(&self, lock: &Lock) -> Result<DirectoryLock, LockError> {
+        self.disk.acquire_lock(lock)
+    }
+
+    fn watch(&self, _callback: WatchCallback) -> tantivy::Result<WatchHandle> {
+        Ok(WatchHandle::empty())
+    }
+}
+
+struct UnsyncedFile {
+    file: File,
+    path: PathBuf,
+    state: Arc<Mutex<State>>,
+}
+
+impl Write for UnsyncedFile {
+    fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        self.file.write(data)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+impl TerminatingWrite for UnsyncedFile {
+    fn terminate_ref(&mut self, _: AntiCallToken) -> io::Result<()> {
+        if let Some(is_complete) = self.state.lock().new_files.get_mut(&self.path) {
+            *is_complete = true;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use routing::ids::TenantId;
+use tantivy::Term;
+use tempfile::TempDir;
+
+use super::TantivyIndex;
+use crate::document::Change;
+use crate::error::SearchError;
+use crate::index::SearchIndex;
+use crate::query::Query;
+use crate::samples::{conversation, id, position};
+use crate::text::TextQuery;
+
+const TENANT: TenantId = TenantId(1);
+
+fn put(number: u64, text: &str) -> Change {
+    Change::Conversation(conversation(number, &[text]))
+}
+
+/// Returns an engine whose checkpoint at position 1 has four conversations.
+async fn filled() -> (TempDir, TantivyIndex) {
+    let root = tempfile::tempdir().unwrap();
+    let engine = TantivyIndex::new(root.path().to_owned());
+    engine.clear(TENANT).await.unwrap();
+    let changes = vec![
+        put(1, "hello walrus"),
+        put(2, "hello"),
+        put(3, "hello"),
+        put(4, "hello"),
+    ];
+    engine.apply(TENANT, changes, position(1)).await.unwrap();
+    engine.slot(TENANT).index().checkpoint().unwrap();
+    (root, engine)
+}
+
+fn directory(root: &TempDir) -> PathBuf {
+    root.path().join(TENANT.to_string())
+}
+
+fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .filter(|path| path.extension().is_some_and(|found| found == extension))
+        .collect()
+}
+
+/// Returns a copy of the files as they are now, which is what a crash would leave.
+fn crash_copy(root: &TempDir) -> (TempDir, TantivyIndex) {
+    let copy = tempfile::tempdir().unwrap();
+    fs::create_dir(directory(&copy)).unwrap();
+    for entry in fs::read_dir(directory(root)).unwrap().map(Result::unwrap) {
+        fs::copy(entry.path(), directory(&copy).join(entry.file_name())).unwrap();
+    }
+    let engine = TantivyIndex::new(copy.path().to_owned());
+    (copy, engine)
+}
+
+async fn count(engine: &TantivyIndex, text: &str) -> Result<usize, SearchError> {
+    let query = Query {
+        text: TextQuery::parse(text),
+        ..Query::default()
+    };
+    Ok(engine.search_conversations(TENANT, &query).await?.items.len())
+}
+
+/// Counts the documents with a word, including deleted ones.
+fn doc_freq(engine: &TantivyIndex, word: &str) -> u64 {
+    let index = engine.slot(TENANT).index();
+    let term = Term::from_field_text(index.fields.text, word);
+    index.reader.searcher().doc_freq(&term).unwrap()
+}
+
+#[tokio::test]
+async fn a_crash_returns_to_a_consistent_checkpoint() {
+    let (root, engine) = filled().await;
+    let changes = || vec![Change::DeleteConversation(id(1)), put(5, "later")];
+    engine.apply(TENANT, changes(), position(2)).await.unwrap();
+
+    let (_copy, restarted) = crash_copy(&root);
+    // A periodic checkpoint may have included the second commit.
+    let feed = restarted.position(TENANT).await.unwrap().unwrap().feed;
+    assert_eq!(count(&restarted, "walrus").await, Ok(usize::from(feed == 1)));
+    assert_eq!(count(&restarted, "later").await, Ok(usize::from(feed == 2)));
+
+    restarted.apply(TENANT, changes(), position(2)).await.unwrap();
+    assert_eq!(count(&restarted, "hello").await, Ok(3));
+    assert_eq!(count(&restarted, "later").await, Ok(1));
+}
+
+#[tokio::test]
+async fn purge_removes_deleted_words_from_the_files() {
+    let (root, engine) = filled().await;
+    let old_terms = files(&directory(&root), "term");
+    engine
+        .apply(TENANT, vec![Change::DeleteConversation(id(1))], position(2))
+        .await
+        .unwrap();
+    assert_eq!(doc_freq(&engine, "walrus"), 1);
+
+    engine.purge().await.unwrap();
+    assert_eq!(doc_freq(&engine, "walrus"), 0);
+    assert!(!old_terms.is_empty() && old_terms.iter().all(|file| !file.exists()));
+    let (_copy, restarted) = crash_copy(&root);
+    assert_eq!((doc_freq(&restarted, "walrus"), doc_freq(&restarted, "hello")), (0, 3));
+}
+
+#[tokio::test]
+async fn a_directory_deleted_while_in_use_is_noticed() {
+    let (root, engine) = filled().await;
+    fs::remove_dir_all(directory(&root)).unwrap();
+    assert_eq!(
+        engine.apply(TENANT, vec![put(5, "later")], position(2)).await,
+        Err(SearchError::Missing)
+    );
+    assert_eq!(engine.position(TENANT).await, Ok(None));
+    assert_eq!(count(&engine, "hello").await, Err(SearchError::Missing));
+
+    engine.clear(TENANT).await.unwrap();
+    engine.apply(TENANT, vec![put(1, "hello")], position(2)).await.unwrap();
+    assert_eq!(count(&engine, "hello").await, Ok(1));
+}
+
+#[tokio::test]
+async fn a_damaged_or_outdated_index_has_no_position() {
+    fn replace_in_meta(directory: &Path, from: &str, to: &str) {
+        let meta = fs::read_to_string(directory.join("meta.json")).unwrap();
+        assert!(meta.contains(from), "{meta}");
+        fs::write(directory.join("meta.json"), meta.replace(from, to)).unwrap();
+    }
+    let damages: [fn(&Path); 5] = [
+        |directory| fs::write(directory.join("meta.json"), "{").unwrap(),
+        |directory| fs::remove_file(&files(directory, "idx")[0]).unwrap(),
+        |directory| fs::write(&files(directory, "term")[0], "truncated").unwrap(),
+        |directory| replace_in_meta(directory, "\"keywords\"", "\"labels\""),
+        |directory| replace_in_meta(directory, r#"version\":"#, r#"version\":9"#),
+    ];
+    let (root, _engine) = filled().await;
+    for (index, damage) in damages.into_iter().enumerate() {
+        let (copy, engine) = crash_copy(&root);
+        damage(&directory(&copy));
+        assert_eq!(engine.position(TENANT).await, Ok(None), "case {index}");
+        assert!(!directory(&copy).exists(), "case {index}");
+    }
+}
+
+#[tokio::test]
+async fn purge_finds_a_flipped_bit() {
+    let (root, _engine) = filled().await;
+    let (copy, engine) = crash_copy(&root);
+    let file = files(&directory(&copy), "pos").remove(0);
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[1] ^= 1;
+    fs::write(&file, bytes).unwrap();
+    engine.purge().await.unwrap();
+    assert_eq!(engine.position(TENANT).await, Ok(None));
+}
+
+#[tokio::test]
+async fn an_idle_index_is_closed_and_reopened_on_demand() {
+    let (_root, engine) = filled().await;
+    engine.apply(TENANT, vec![put(5, "later")], position(2)).await.unwrap();
+    let slot = engine.slot(TENANT);
+    slot.maintain(&slot.index(), Duration::ZERO);
+    assert_eq!(engine.position(TENANT).await, Ok(Some(position(2))));
+    assert!(!slot.is_open());
+    assert_eq!(count(&engine, "later").await, Ok(1));
+}
+
+#[tokio::test]
+async fn frequent_commits_leave_few_segments() {
+    let (root, engine) = filled().await;
+    for number in 5..30 {
+        engine
+            .apply(TENANT, vec![put(number, "hello")], position(number))
+            .await
+            .unwrap();
+    }
+    engine.slot(TENANT).index().maintain(Duration::ZERO).unwrap();
+    let segments = engine.slot(TENANT).index().reader.searcher().segment_readers().len();
+    assert!(segments < 12, "{segments}");
+    assert!(files(&directory(&root), "term").len() < 20);
+    assert_eq!(count(&engine, "hello").await, Ok(29));
+}

@@ -4,6 +4,7 @@ mod encryption;
 mod objects;
 mod progress;
 mod store;
+mod syncing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -24,6 +25,7 @@ use routing::ids::TenantId;
 use self::objects::{BackupObjects, TenantObject};
 use self::progress::Progress;
 use self::store::{BackupFile, PendingFile, Store};
+use self::syncing::SyncingFile;
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, counted, print_line};
@@ -469,7 +471,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         let to = File::create(&draft.path).with_context(|| draft.path.display().to_string())?;
         let to = BufWriter::with_capacity(
             256 << 10,
-            Progress::new(format!("shard {shard}: downloading"), 0).track(to),
+            Progress::new(format!("shard {shard}: downloading"), 0).track(SyncingFile::new(to)),
         );
         let path = format!("/v1/admin/cluster/shards/{shard}/backup?after={after}");
         let to = match secret {
@@ -479,7 +481,11 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
                 encrypted.finish().map_err(anyhow::Error::from)?
             }
         };
-        let written = to.into_inner().map_err(|error| anyhow!("{}", error.error()))?.inner;
+        let written = to
+            .into_inner()
+            .map_err(|error| anyhow!("{}", error.error()))?
+            .inner
+            .file;
         written.sync_all().map_err(anyhow::Error::from)?;
         // Read the file back to verify it the way a restore would.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;

@@ -643,6 +643,11 @@ pub fn index_state(tenant: &str, lag: (u64, Duration), documents: Option<(u64, u
     }
 }
 
+/// Sets the size of a tenant's embedded search index on this node's disk.
+pub fn index_bytes(tenant: &str, bytes: u64) {
+    gauge!("kaiwa_index_bytes", "tenant" => tenant.to_owned()).set(bytes as f64);
+}
+
 /// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge` or `remove`.
 pub fn index_error(op: &'static str) {
     counter!("kaiwa_index_errors_total", "op" => op).increment(1);

@@ -133,6 +133,6 @@ pub enum Change {
 pub struct Position {
     /// The position in the tenant's event feed.
     pub feed: u64,
-    /// The progress of an unfinished rebuild, in a format that the writer chooses.
+    /// The work that is unfinished at that position, such as a rebuild, in a format that the writer chooses.
     pub rebuild: Option<String>,
 }

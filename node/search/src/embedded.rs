@@ -160,6 +160,16 @@ impl SearchIndex for TantivyIndex {
         self.write(tenant, |slot| slot.remove()).await
     }
 
+    async fn disk_bytes(&self, tenant: TenantId) -> Option<u64> {
+        let path = self.root.as_ref()?.join(tenant.to_string());
+        let measure = move || -> Option<u64> {
+            // A merge may delete files meanwhile.
+            let files = fs::read_dir(path).ok()?.filter_map(|entry| entry.ok()?.metadata().ok());
+            Some(files.map(|file| file.len()).sum())
+        };
+        tokio::task::spawn_blocking(measure).await.ok()?
+    }
+
     async fn tenants(&self) -> Result<Vec<TenantId>, SearchError> {
         let root = self.root.clone();
         let slots = self.slots.lock().clone();

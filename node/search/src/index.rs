@@ -69,6 +69,11 @@ pub trait SearchIndex: Send + Sync + 'static {
     /// Returns an error if the engine is unavailable.
     async fn remove(&self, tenant: TenantId) -> Result<(), SearchError>;
 
+    /// Returns the size of the tenant's index on this node's disk, or `None` if it is stored elsewhere or unreadable.
+    async fn disk_bytes(&self, _tenant: TenantId) -> Option<u64> {
+        None
+    }
+
     /// Returns the tenants that have an index, in ascending order.
     ///
     /// # Errors

@@ -81,6 +81,11 @@ async fn upkeep(engine: Engine) {
             if let (Ok(report), Some(record)) = (report, metadata.tenants.get(&tenant)) {
                 let lag = (report.lag_events, Duration::from_millis(report.lag_ms));
                 metrics::index_state(&record.name, lag, report.documents, report.rebuild_percent);
+                if let Some(index) = engine.inner.indexer.index()
+                    && let Some(bytes) = index.disk_bytes(tenant).await
+                {
+                    metrics::index_bytes(&record.name, bytes);
+                }
             }
         }
         let deleted = metadata.deleted.len();
@@ -111,7 +116,11 @@ impl Engine {
     /// Returns whether this node writes and queries the indexes of the shard's tenants.
     fn indexes(&self, shard: ShardId) -> bool {
         let shards = &self.inner.shards;
-        let leads = || shards.leadership(shard).is_some_and(|leadership| leadership.borrow().ready);
+        let leads = || {
+            shards
+                .leadership(shard)
+                .is_some_and(|leadership| leadership.borrow().ready)
+        };
         shards.is_here(shard) && (!self.inner.indexer.is_shared() || leads())
     }
 
@@ -136,7 +145,9 @@ impl Engine {
         };
         let metadata = self.metadata();
         for tenant in index.tenants().await? {
-            let has_left = metadata.shard_of(tenant).is_some_and(|shard| !self.inner.shards.is_here(shard));
+            let has_left = metadata
+                .shard_of(tenant)
+                .is_some_and(|shard| !self.inner.shards.is_here(shard));
             let is_orphan = if has_left && !index.is_shared() {
                 orphans.entry(tenant).or_insert_with(Instant::now).elapsed() >= ORPHAN_GRACE
             } else {

@@ -12,6 +12,7 @@ use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::metrics;
 use search::{Change, Position};
+use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::documents;
@@ -33,6 +34,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 struct Indexed {
     metadata: u64,
     contact: u64,
+}
+
+/// The work that was unfinished at a [`Position`].
+///
+/// The position itself is the end of the feed when its documents were read, because a shared index uses it as their
+/// version. After a failed write or a change of leader, a lower one would make the index ignore newer documents.
+#[derive(Serialize, Deserialize)]
+struct Unfinished {
+    /// The feed event before the first one that is not indexed.
+    resume_after: u64,
+    rebuild: Option<Rebuild>,
 }
 
 /// The result of [`Tracker::prepare`].
@@ -72,6 +84,8 @@ pub(super) struct Progress {
 /// What is known about the difference between a tenant's data and its index. It assumes that every batch is written, so
 /// it must be discarded if a write fails.
 pub(super) struct Tracker {
+    /// The end of the feed at the last step.
+    seen: u64,
     pending: Pending,
     indexed: HashMap<ConversationId, Indexed>,
     /// The erased contacts among the events that the current step has read.
@@ -86,8 +100,9 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    fn new(read: u64, rebuild: Option<Rebuild>) -> Self {
+    fn new(seen: u64, read: u64, rebuild: Option<Rebuild>) -> Self {
         Self {
+            seen,
             pending: Pending {
                 read,
                 ..Pending::default()
@@ -105,13 +120,16 @@ impl Tracker {
 
     /// Returns the tracker of an empty index. `feed` is the number of the feed's latest event.
     pub(super) fn rebuilding(feed: u64) -> Self {
-        Self::new(feed, Some(Rebuild::START))
+        Self::new(feed, feed, Some(Rebuild::START))
     }
 
     /// Returns the tracker of an existing index, or `None` if the position cannot be decoded.
     pub(super) fn resuming(position: &Position) -> Option<Self> {
-        let rebuild = position.rebuild.as_deref().map(serde_json::from_str::<Rebuild>);
-        Some(Self::new(position.feed, rebuild.transpose().ok()?))
+        let Some(encoded) = &position.rebuild else {
+            return Some(Self::new(position.feed, position.feed, None));
+        };
+        let unfinished: Unfinished = serde_json::from_str(encoded).ok()?;
+        Some(Self::new(position.feed, unfinished.resume_after, unfinished.rebuild))
     }
 
     /// Returns whether there is nothing to do for a tenant with this latest feed event and these keys.
@@ -123,9 +141,10 @@ impl Tracker {
     /// Reads new feed events, and builds the documents that are due or that `wanted` requires.
     pub(super) fn prepare(&mut self, replica: &Replica<'_>, wanted: Coverage) -> Result<Prepared, EngineError> {
         let (first, last) = replica.with_tenant(Tenant::feed)?;
-        if self.pending.read > last {
+        if self.seen > last {
             return Ok(Prepared::Ahead);
         }
+        self.seen = last;
         let (now, read_before) = (Instant::now(), self.pending.read);
         if read_before + 1 < first || !self.read_feed(replica, last, now)? {
             return Ok(Prepared::Expired);
@@ -148,17 +167,25 @@ impl Tracker {
             let collected = self.retention.collect(replica, &mut batch);
             self.retention_retry_at = collected.err().map(|error| self.failed(&error));
         }
-        let rebuild = self.rebuild.as_ref().map(serde_json::to_string).transpose();
-        let position = Position {
-            feed: self.pending.durable(),
-            rebuild: rebuild.map_err(|error| EngineError::Internal(error.to_string()))?,
-        };
         Ok(Prepared::Step(Step {
             batch,
-            position,
+            position: self.position()?,
             progress: self.progress(now),
             has_more,
         }))
+    }
+
+    fn position(&self) -> Result<Position, EngineError> {
+        let unfinished = Unfinished {
+            resume_after: self.pending.durable(),
+            rebuild: self.rebuild.clone(),
+        };
+        let is_needed = unfinished.resume_after < self.seen || unfinished.rebuild.is_some();
+        let encoded = is_needed.then(|| serde_json::to_string(&unfinished)).transpose();
+        Ok(Position {
+            feed: self.seen,
+            rebuild: encoded.map_err(|error| EngineError::Internal(error.to_string()))?,
+        })
     }
 
     fn progress(&mut self, now: Instant) -> Progress {

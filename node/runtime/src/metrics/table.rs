@@ -410,6 +410,10 @@ pub const METRICS: &[Metric] = &[
         "Age of the oldest change that is overdue for the search index, by tenant.",
     ),
     expiring_gauge(
+        "kaiwa_index_bytes",
+        "Size of the embedded search index on this node's disk, by tenant.",
+    ),
+    expiring_gauge(
         "kaiwa_index_documents",
         "Documents in the search index, by tenant and kind: conversation, contact.",
     ),

@@ -41,7 +41,7 @@ fn files(dir: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// Reads every file in a node's data directory, skipping files that are deleted in the meantime.
-fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(crate) fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = Vec::new();
     files(&nodes.dir().join(format!("node-{node}")), &mut found);
     let read = |path: PathBuf| Some((path.clone(), fs::read(path).ok()?));
@@ -50,7 +50,7 @@ fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Returns the files that contain any of the byte strings in `wanted`. Each file is scanned only once, because log
 /// files are 32 MiB.
-fn with(disk: &BTreeMap<PathBuf, Vec<u8>>, wanted: &[&[u8]]) -> Vec<PathBuf> {
+pub(crate) fn with(disk: &BTreeMap<PathBuf, Vec<u8>>, wanted: &[&[u8]]) -> Vec<PathBuf> {
     let first_two = |bytes: &[u8]| usize::from(bytes[0]) << 8 | usize::from(bytes[1]);
     let mut begins = vec![false; 1 << 16];
     wanted.iter().for_each(|wanted| begins[first_two(wanted)] = true);
@@ -301,7 +301,7 @@ async fn erased_data_is_removed_from_every_disk() {
     let (_, kept) = nodes.call(Method::POST, "conversations", &other, Some(&kept)).await;
     let kept = kept["receipt"]["conversation"].as_str().unwrap().to_owned();
 
-    // Before the erasure, every node has the plaintext in its log, and a snapshot with the key that decrypts the rows.
+    // Before the erasure, every node has a snapshot with the customer's ID and the key that decrypts the rows.
     let id: ConversationId = conversation.parse().unwrap();
     let leaf = KeyPath::conversation(id);
     let mut seeds = Vec::new();

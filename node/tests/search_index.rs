@@ -11,7 +11,10 @@ use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 use super::tenant_files::file;
 
 async fn start(nodes: &Nodes, customer: &str) {
-    let (token, body) = (token("ours", Role::Customer, customer), json!({"message": {"text": "wisteria"}}));
+    let (token, body) = (
+        token("ours", Role::Customer, customer),
+        json!({"message": {"text": "wisteria"}}),
+    );
     let (status, body) = nodes.call(Method::POST, "conversations", &token, Some(&body)).await;
     assert_eq!(status, 201, "{body}");
 }
@@ -52,6 +55,9 @@ async fn every_node_finds_acknowledged_messages_after_a_crash_and_a_reindex() {
         .output()
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && printed.contains("3 conversations"), "{output:?}");
+    assert!(
+        output.status.success() && printed.contains("3 conversations"),
+        "{output:?}"
+    );
     assert_eq!(total(&nodes, 3).await, 3);
 }

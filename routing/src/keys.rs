@@ -94,7 +94,14 @@ impl KeyPath {
     /// Keys with the same group are cheap to derive from the group's seed with [`Self::derive`].
     #[must_use]
     pub fn group(self) -> Self {
-        Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS))
+        self.below_group(0)
+    }
+
+    /// Returns the node that is `levels` below [`Self::group`] on the path to this node, or this node itself if the
+    /// path is shorter.
+    #[must_use]
+    pub fn below_group(self, levels: u32) -> Self {
+        Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS + levels))
     }
 
     /// Derives the key at `leaf` from this node's `seed`. `leaf` must be in this node's subtree.
@@ -198,7 +205,8 @@ pub struct Keys {
     /// The number of times that each customer's data has been erased, indexed by a hash of the customer ID. The count
     /// is part of the key derivation, so a customer who returns after an erasure gets a new encryption key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
-    /// The secret key of the hashes of customer IDs and addresses. It reveals nothing about the seeds.
+    /// The secret key of the hashes of customer IDs and addresses, and the source of [`Self::log_key`]. It reveals
+    /// nothing about the seeds.
     pub(crate) hash_key: Seed,
     /// The redacted transcript entries, each with the slot of the key that encrypts its replacement.
     pub(crate) redacted: BTreeMap<(ConversationId, Seq), Slot>,
@@ -218,6 +226,14 @@ impl Keys {
     /// Returns whether the tenant has any encryption keys. A tenant without keys stores its data unencrypted.
     pub fn any(&self) -> bool {
         !self.seeds.is_empty()
+    }
+
+    /// Returns the key that encrypts the tenant's commands in the replicated log, or `None` if the tenant has no keys.
+    /// It is outside the key tree, so no erasure changes it.
+    pub fn log_key(&self) -> Option<Seed> {
+        // The input is shorter than any of `number`, whose results are stored unencrypted.
+        let [key, _] = halves(Sha256::new().chain_update(self.hash_key).chain_update(b"log key"));
+        self.any().then_some(key)
     }
 
     /// Returns the hash under which a customer's data is stored. It changes each time the customer is erased.

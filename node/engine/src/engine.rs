@@ -8,6 +8,7 @@ mod backup;
 pub mod indexing;
 mod leader;
 pub(crate) mod local_tenants;
+mod log_key;
 mod redaction;
 pub mod tenants;
 pub(crate) mod why;
@@ -45,8 +46,8 @@ use self::leader::Leader;
 use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
-use crate::index::Indexer;
 use crate::archive::Archive;
+use crate::index::Indexer;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
@@ -57,7 +58,8 @@ use crate::rpc::{
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
-use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
+use crate::store::log_encryption::{self, LogCiphers};
+use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
 use crate::subscriptions::Subscriptions;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
@@ -75,13 +77,24 @@ const REMOTE_FEED_WAIT_MAX: Duration = Duration::from_secs(4);
 /// leader in time.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Encodes a command for the Raft log. `version` is the enabled log version, which determines the commands that the log
-/// may contain.
+/// Encodes a command for the Raft log without encryption, so never propose a confidential command with it. `version` is
+/// the enabled log version, which determines the commands that the log may contain.
 ///
 /// # Errors
 /// Returns [`EngineError::NotSwitchedOn`] if the command needs a newer version, and [`Rejection::TooLarge`] if it
 /// exceeds the size limit.
 pub fn encoded(
+    tenant: TenantId,
+    key: Option<IdempotencyKey>,
+    command: Command,
+    version: u16,
+) -> Result<Bytes, EngineError> {
+    encoded_with(None, tenant, key, command, version)
+}
+
+/// Works like [`encoded`], but encrypts the command if `cipher`, that of the tenant's log key, is given.
+fn encoded_with(
+    cipher: Option<&Cipher>,
     tenant: TenantId,
     key: Option<IdempotencyKey>,
     command: Command,
@@ -95,7 +108,10 @@ pub fn encoded(
         Command::ActivatePolicy { .. } => "the encoded policy size in bytes",
         _ => "the command size in bytes",
     };
-    let bytes = log_codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
+    let bytes = match cipher {
+        Some(cipher) => log_encryption::encode(cipher, tenant, key, command),
+        None => log_codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?,
+    };
     if bytes.len() > COMMAND_MAX_BYTES {
         return Err(too_large(what, bytes.len(), COMMAND_MAX_BYTES));
     }
@@ -124,6 +140,7 @@ struct Inner {
     archive: Archive,
     agent_cache: AgentCache,
     redaction_rules: RedactionCache,
+    log_ciphers: LogCiphers,
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
@@ -151,6 +168,7 @@ impl Engine {
                 archive,
                 agent_cache: AgentCache::default(),
                 redaction_rules: RedactionCache::default(),
+                log_ciphers: LogCiphers::default(),
                 draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
@@ -192,7 +210,11 @@ impl Engine {
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
         let restorer = Restorer::of(&command);
-        let bytes = encoded(tenant, key, *command, version)?;
+        let cipher = match log_encryption::is_confidential(&command) {
+            true => Some(self.log_cipher(tenant, shard).await?),
+            false => None,
+        };
+        let bytes = encoded_with(cipher.as_deref(), tenant, key, *command, version)?;
         let submit = || self.submit(tenant, shard, bytes.clone(), repeatable);
         let mut result = submit().await;
         if restorer.is_needed(&result) {
@@ -272,7 +294,9 @@ impl Engine {
     ) -> Result<(), EngineError> {
         let shard = self.shard_of(tenant).await?;
         let version = self.version_for(shard, command.since()).await?;
-        encoded(tenant, key, command, version).map(drop)
+        // Encryption adds the same number of bytes with any key.
+        let cipher = log_encryption::is_confidential(&command).then(|| Cipher::new(&[0; 16]));
+        encoded_with(cipher.as_ref(), tenant, key, command, version).map(drop)
     }
 
     /// Returns the shard's enabled log version, which determines the commands that the log may contain. If it is lower

@@ -233,6 +233,7 @@ queries! {
         Entries: Plain -> Vec<Entry>,
         ArchiveUsage: Plain -> ArchiveSize,
         ConversationKey: Plain -> Option<Seed>,
+        LogKey: Plain -> Option<Seed>,
         Agent: Settings -> Option<AgentRecord>,
         Access: Settings -> Option<AgentAccess>,
         AccessVersions: Plain -> Vec<(ResourceId, u64)>,

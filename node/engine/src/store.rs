@@ -3,6 +3,7 @@
 pub mod applied_events;
 pub mod block;
 pub mod log_codec;
+pub mod log_encryption;
 pub mod report_rows;
 pub mod state_machine;
 pub mod tables;

@@ -311,6 +311,11 @@ pub fn channel_sent(outcome: &'static str) {
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
 }
 
+/// Counts a command in the Raft log that a replica rejected because it could not decrypt it.
+pub fn command_undecryptable() {
+    counter!("kaiwa_commands_undecryptable_total").increment(1);
+}
+
 /// Counts a closed conversation that this node brought back into memory for a command.
 pub fn conversation_restored() {
     counter!("kaiwa_conversations_restored_total").increment(1);

@@ -21,7 +21,9 @@ use crate::metadata::SharedMetadata;
 use crate::secrets::Unsealer;
 use crate::store::applied_events::EventFeed;
 use crate::store::log_codec;
+use crate::store::log_encryption;
 use crate::store::state_machine::SharedState;
+use crate::store::tables::Cipher;
 
 /// The resources that a shard's actors share during one leadership term.
 pub struct LeaderContext {
@@ -66,7 +68,10 @@ impl LeaderContext {
     ) -> Result<Result<Receipt, Rejection>, ProposeError> {
         let version = self.shards.version(self.shard);
         // Actors propose only routing decisions and timers, which are small and need no newer log version.
-        let bytes = log_codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
+        let bytes = match self.log_key_for(tenant, command) {
+            Some(key) => log_encryption::encode(&Cipher::new(&key), tenant, None, command.clone()),
+            None => log_codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?,
+        };
         let bytes = runtime::next_format::encode(bytes, || version);
         let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
         let proposed = match proposing.await {
@@ -75,6 +80,14 @@ impl LeaderContext {
             proposed => proposed?,
         };
         codec::decode(&proposed.reply, cluster::limits::FRAME_MAX_BYTES).map_err(|_| ProposeError::OutcomeUnknown)
+    }
+
+    /// Returns the tenant's log key if `command` must be encrypted. A tenant without keys has no customers' data yet.
+    fn log_key_for(&self, tenant: TenantId, command: &Command) -> Option<routing::keys::Seed> {
+        if !log_encryption::is_confidential(command) {
+            return None;
+        }
+        self.state.read().tenant(tenant)?.keys().log_key()
     }
 
     /// Proposes a command in a background task, retrying until it is applied or rejected or the leadership term ends.

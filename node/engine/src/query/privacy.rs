@@ -5,7 +5,7 @@ use routing::event::Entry;
 use routing::files::StoredFile;
 use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, CustomerId, Millis, Seq};
-use routing::keys::Slot;
+use routing::keys::{Seed, Slot};
 use routing::limits::RELEASE_BATCH_MAX;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -100,6 +100,16 @@ impl ErasedFiles {
             }
         }
         Ok(page)
+    }
+}
+
+/// Returns the key that encrypts the tenant's commands in the Raft log, or `None` if the tenant has no keys.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LogKey;
+
+impl LogKey {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<Seed>, EngineError> {
+        Ok(replica.keys().log_key())
     }
 }
 

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | 2 | the [`Envelope`] in binary |
 //! | 3 | for settings: the tenant, the key, and the command as deflated JSON ([`routing::json_encoding`]) |
+//! | 4 | for anything that may hold customers' data: an encrypted command, which the module `log_encryption` handles |
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -28,7 +29,7 @@ const COMMAND_USUAL_BYTES: usize = 512;
 /// The log form of a settings command: schema, tenant, idempotency key and deflated JSON.
 type PackedCommand = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 
-/// Encodes a command for the log.
+/// Encodes a command for the log, without encryption.
 ///
 /// # Errors
 /// Returns the size in bytes if the JSON of a settings command exceeds [`JSON_COMMAND_MAX_BYTES`].

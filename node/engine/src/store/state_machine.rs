@@ -28,13 +28,13 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
-use super::log_codec;
+use super::log_encryption::{self, LogCiphers};
 use super::report_rows::ReportBatches;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData,
-    FeedRow, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key,
-    entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key, replacement_key,
-    resource_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, EncryptedContent, Encryptor, FEED, FEEDBACK, FILE_PARTS,
+    FILES, FeedData, FeedRow, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key,
+    conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key,
+    replacement_key, resource_key, visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -46,6 +46,8 @@ pub struct ShardStateMachine {
     feed: EventFeed,
     rights: RightsVersion,
     encryptor: Encryptor,
+    /// Only `apply` uses these, and it drops those of deleted tenants, so they always agree with the state.
+    log_ciphers: LogCiphers,
 }
 
 impl ShardStateMachine {
@@ -58,6 +60,7 @@ impl ShardStateMachine {
             feed,
             rights,
             encryptor,
+            log_ciphers: LogCiphers::default(),
         }
     }
 }
@@ -66,15 +69,27 @@ impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
         for bytes in batch.commands {
-            decoded.push(log_codec::decode(bytes)?);
+            // A proposer knows a log key only after an earlier entry has created it.
+            let cipher_of = |tenant| self.log_ciphers.get_or_load(tenant, &self.state);
+            decoded.push(log_encryption::decode(bytes, cipher_of)?);
         }
+        let mut contents = Vec::new();
         let mut events = Vec::with_capacity(batch.commands.len());
         let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
         let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
         let mut of_agents = false;
         let mut state = self.state.write();
         state.enter(batch.version);
-        for envelope in &decoded {
+        for command in &mut decoded {
+            let command = match command {
+                Ok(command) => command,
+                Err(why) => {
+                    runtime::metrics::command_undecryptable();
+                    results.push(Err(why.clone()));
+                    continue;
+                }
+            };
+            let envelope = &command.envelope;
             *commands.entry(envelope.tenant).or_default() += 1;
             of_agents |= match &envelope.command {
                 Command::PutAgent { .. } | Command::RemoveAgent { .. } => true,
@@ -86,23 +101,27 @@ impl StateMachine for ShardStateMachine {
             if matches!(envelope.command, Command::Checkpoint { .. }) {
                 self.feed.checkpointed(envelope.tenant);
             }
+            let first = events.len();
             results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
+            command.match_contents(&events, first, &mut contents);
         }
         for (id, count) in commands {
             if let Some(tenant) = state.tenant(id) {
                 runtime::metrics::tenant_commands(tenant.name(), count);
             }
         }
-        let rows = rows(&events, batch.index, &state, &mut self.encryptor);
+        let rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
         // Publish under the lock, so that a reader of the state at an index receives every later event.
         self.feed.publish(batch.index, events);
         if decoded
             .iter()
-            .any(|envelope| matches!(envelope.command, Command::DeleteTenant))
+            .flatten()
+            .any(|command| matches!(command.envelope.command, Command::DeleteTenant))
         {
             // Restarting the actors from the state stops all those of the deleted tenant.
             self.feed.restored_at(batch.index);
             self.encryptor.keys_changed();
+            self.log_ciphers.clear();
         }
         drop(state);
         if of_agents {
@@ -113,7 +132,8 @@ impl StateMachine for ShardStateMachine {
     }
 
     fn validator(&self) -> Validator {
-        Arc::new(|bytes| log_codec::decode(bytes).map(|envelope| envelope.command.since()))
+        let (state, ciphers) = (self.state.clone(), LogCiphers::default());
+        Arc::new(move |bytes| log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)))
     }
 
     fn digest(&self) -> u64 {
@@ -128,6 +148,7 @@ impl StateMachine for ShardStateMachine {
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         *self.state.write() = State::read(from)?;
         self.encryptor.keys_changed();
+        self.log_ciphers.clear();
         self.rights.grow();
         Ok(())
     }
@@ -140,6 +161,17 @@ impl StateMachine for ShardStateMachine {
 /// Returns the row writes and deletions for the events of log entry `index`. `state` must already have applied that
 /// entry.
 pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut Encryptor) -> Vec<Row> {
+    rows_reusing(events, &[], index, state, encryptor)
+}
+
+/// Works like [`rows`], but reuses ciphertext from the log. `contents` is sorted by the position of each one's event.
+fn rows_reusing(
+    events: &[TenantEvent],
+    contents: &[(usize, EncryptedContent<'_>)],
+    index: u64,
+    state: &State,
+    encryptor: &mut Encryptor,
+) -> Vec<Row> {
     if events.iter().any(|told| told.event == Event::KeysChanged) {
         encryptor.keys_changed();
     }
@@ -149,7 +181,7 @@ pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut E
         state,
         encryptor,
     };
-    writing.events(events, index);
+    writing.events(events, contents, index);
     writing.customers(events, index);
     writing.feedback(events);
     writing.feed(events, index);
@@ -172,13 +204,31 @@ impl RowWriter<'_> {
         self.encryptor.encrypt(tenant, keys, place, value)
     }
 
+    /// Encrypts a value that may contain a plaintext whose ciphertext is already in the log.
+    fn encrypt_reusing<T: Serialize>(
+        &mut self,
+        tenant: TenantId,
+        place: KeyPath,
+        value: &T,
+        content: Option<(&[u8], EncryptedContent<'_>)>,
+    ) -> Option<Bytes> {
+        let keys = self.state.tenant(tenant)?.keys();
+        match content {
+            Some(content) => self.encryptor.encrypt_reusing(tenant, keys, place, value, content),
+            None => self.encryptor.encrypt(tenant, keys, place, value),
+        }
+    }
+
     /// Writes transcript entries, closed conversations, presence changes, KPIs, resources, files and audit records.
-    fn events(&mut self, events: &[TenantEvent], index: u64) {
+    fn events(&mut self, events: &[TenantEvent], contents: &[(usize, EncryptedContent<'_>)], index: u64) {
+        let mut contents = contents.iter().peekable();
         let mut reports: BTreeMap<TenantId, ReportBatches> = BTreeMap::new();
-        for TenantEvent { tenant, event } in events {
+        for (position, TenantEvent { tenant, event }) in events.iter().enumerate() {
             let tenant = *tenant;
+            let encrypted = contents.next_if(|(of, _)| *of == position).map(|(_, content)| *content);
+            let reusable = log_encryption::content_of(event).zip(encrypted);
             match event {
-                Event::Entry(entry) => self.entry(tenant, entry),
+                Event::Entry(entry) => self.entry(tenant, entry, reusable),
                 Event::Redacted { entry, slot } => {
                     let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
                     self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
@@ -226,7 +276,7 @@ impl RowWriter<'_> {
                     offset,
                     content,
                 } => {
-                    let sealed = self.encrypt(tenant, KeyPath::conversation(*conversation), content);
+                    let sealed = self.encrypt_reusing(tenant, KeyPath::conversation(*conversation), content, reusable);
                     self.put(FILE_PARTS, part_key(tenant, *file, *offset), sealed);
                 }
                 Event::File(head) => {
@@ -255,7 +305,7 @@ impl RowWriter<'_> {
         }
     }
 
-    fn entry(&mut self, tenant: TenantId, entry: &Entry) {
+    fn entry(&mut self, tenant: TenantId, entry: &Entry, content: Option<(&[u8], EncryptedContent<'_>)>) {
         let place = match entry.kind.is_redactable() {
             true => KeyPath::message(entry.conversation, entry.seq),
             false => KeyPath::conversation(entry.conversation),
@@ -267,7 +317,7 @@ impl RowWriter<'_> {
             // Readers fill in the current text, so that a second redaction leaves no copy here.
             replacement.text.clear();
         }
-        let sealed = self.encrypt(tenant, place, &*stored);
+        let sealed = self.encrypt_reusing(tenant, place, &*stored, content);
         // Run tables do not support deleting single rows.
         if sealed.is_some() {
             self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
@@ -427,6 +477,9 @@ impl RowWriter<'_> {
         encrypted.map(|row| FeedData::Encrypted(row.to_vec()))
     }
 }
+
+#[cfg(test)]
+mod encryption_tests;
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,12 @@
 //! ```text
 //!   plain      schema 2, 0 (4 bytes), value
 //!   encrypted  schema 3, key path (16 bytes), value encrypted with AES-128-GCM-SIV (RFC 8452), tag
+//!   split      schema 4, key path (16 bytes), length of the content (4 bytes), head, content
 //! ```
+//!
+//! A split row stores a value whose encoding ends with a message's text or a file's part. That content is copied from
+//! the log as its proposer encrypted it. The head holds the content's key and the rest of the value, and is encrypted
+//! like any other row.
 //!
 //! The nonce is fixed, so all replicas write the same bytes. With this cipher, nonce reuse reveals only whether two
 //! rows are equal.
@@ -228,12 +233,17 @@ const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
 /// The prefix of an encrypted row.
 const ENCRYPTED: [u8; 2] = [0, 3];
 const ENCRYPTED_HEADER_BYTES: usize = 18;
+/// The prefix of a row that ends with an [`EncryptedContent`].
+const SPLIT: [u8; 2] = [0, 4];
+const SPLIT_HEADER_BYTES: usize = ENCRYPTED_HEADER_BYTES + size_of::<u32>();
 /// The initial size of the encryption buffer in bytes, which fits most rows.
 const ENCRYPTED_TYPICAL_BYTES: usize = 512;
 /// The size of the authentication tag that encryption appends, in bytes.
 pub const TAG_BYTES: usize = 16;
+/// The size of a nonce, in bytes.
+pub(super) const NONCE_BYTES: usize = 12;
 
-/// An AES-128-GCM-SIV cipher with an expanded key and a fixed nonce.
+/// An AES-128-GCM-SIV cipher with an expanded key. Its public methods use a fixed nonce.
 #[derive(Clone)]
 pub struct Cipher(Aes128GcmSiv);
 
@@ -246,12 +256,16 @@ impl Cipher {
     /// Encrypts `bytes[head..]` in place and appends the tag. `about` is associated data, which must be the same for
     /// decryption.
     pub fn encrypt(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
-        let sealed = self
-            .0
-            .encrypt_in_place_detached(&Nonce::default(), about, &mut bytes[head..]);
+        self.encrypt_tail([0; NONCE_BYTES], about, &mut bytes, head);
+        bytes.into()
+    }
+
+    /// Encrypts `bytes[start..]` in place with `nonce` and appends the tag.
+    pub(super) fn encrypt_tail(&self, nonce: [u8; NONCE_BYTES], about: &[u8], bytes: &mut Vec<u8>, start: usize) {
+        let nonce = Nonce::from(nonce);
+        let sealed = self.0.encrypt_in_place_detached(&nonce, about, &mut bytes[start..]);
         let tag = sealed.expect("AES-GCM-SIV fails only for inputs over 64 GiB");
         bytes.extend_from_slice(&tag);
-        bytes.into()
     }
 
     /// Decrypts and authenticates data from [`Self::encrypt`]. `sealed` holds the ciphertext and tag, without any
@@ -260,6 +274,11 @@ impl Cipher {
     /// # Errors
     /// Returns `InvalidData` if the data is corrupt, or the key or associated data is wrong.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
+        self.decrypt([0; NONCE_BYTES], about, sealed)
+    }
+
+    /// Decrypts and authenticates data from [`Self::encrypt_tail`].
+    pub(super) fn decrypt(&self, nonce: [u8; NONCE_BYTES], about: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
         let damaged = || {
             io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -270,24 +289,57 @@ impl Cipher {
         let mut text = text.to_vec();
         let opened = self
             .0
-            .decrypt_in_place_detached(&Nonce::default(), about, &mut text, &Tag::from(*tag));
+            .decrypt_in_place_detached(&Nonce::from(nonce), about, &mut text, &Tag::from(*tag));
         opened.map(|()| text).map_err(|_| damaged())
     }
 }
 
-/// Returns the cipher for the key at `leaf`, or `None` if it was erased. `group` is the seed of [`KeyPath::group`], which
-/// saves most of the derivation. It is `None` after a redaction has split the group, or after an erasure.
-fn cipher(keys: &Keys, group: Option<Seed>, leaf: KeyPath) -> Option<Cipher> {
-    let key = match group {
-        Some(seed) => leaf.group().derive(seed, leaf),
-        None => keys.key(leaf)?,
-    };
-    Some(Cipher::new(&key))
+/// A message's text or a file's part as its proposer encrypted it, with a key that encrypts nothing else.
+#[derive(Clone, Copy)]
+pub struct EncryptedContent<'a> {
+    pub(super) key: Seed,
+    /// The ciphertext, followed by its tag.
+    pub(super) ciphertext: &'a [u8],
+}
+
+impl EncryptedContent<'_> {
+    pub(super) fn decrypt(&self) -> io::Result<Vec<u8>> {
+        Cipher::new(&self.key).open(&[], self.ciphertext)
+    }
+}
+
+/// Some of the seeds on the path to the key that was derived last. Consecutive messages share most of that path, so
+/// a message's key takes about 3 hashes instead of 15.
+#[derive(Clone, Copy, Default)]
+struct PathSeeds([Option<(KeyPath, Seed)>; 3]);
+
+impl PathSeeds {
+    /// The levels below [`KeyPath::group`] whose seeds are kept. They lead to all of a conversation's keys, to 64 and
+    /// to 4.
+    const LEVELS: [u32; 3] = [0, 9, 13];
+
+    /// Returns the key at `leaf`, or `None` if it was erased. `keys` must be the same in every call.
+    fn key(&mut self, keys: &Keys, leaf: KeyPath) -> Option<Seed> {
+        // A node has no seed if a redaction has split its subtree, although nodes below it may have one.
+        let derive = |above: Option<(KeyPath, Seed)>, node: KeyPath| match above {
+            Some((place, seed)) => Some(place.derive(seed, node)),
+            None => keys.key(node),
+        };
+        let mut above = None;
+        for (cached, levels) in self.0.iter_mut().zip(Self::LEVELS) {
+            let node = leaf.below_group(levels);
+            if cached.is_none_or(|(known, _)| known != node) {
+                *cached = derive(above, node).map(|seed| (node, seed));
+            }
+            above = *cached;
+        }
+        derive(above, leaf)
+    }
 }
 
 /// Encrypts rows and caches the seeds of recently used conversations and customers.
 #[derive(Default)]
-pub struct Encryptor(HashMap<(TenantId, KeyPath), Option<Seed>>);
+pub struct Encryptor(HashMap<(TenantId, KeyPath), PathSeeds>);
 
 impl Encryptor {
     /// Clears the cache of seeds. Call this after keys are initialized or erased.
@@ -301,17 +353,49 @@ impl Encryptor {
         if !keys.any() {
             return Some(plain(value));
         }
-        let group = place.group();
-        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, group)) {
-            self.0.clear();
-        }
-        let seed = *self.0.entry((tenant, group)).or_insert_with(|| keys.key(group));
-        let cipher = cipher(keys, seed, place)?;
+        let cipher = self.cipher(tenant, keys, place)?;
         let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES);
         row.extend_from_slice(&ENCRYPTED);
         row.extend_from_slice(&place.0.to_be_bytes());
         codec::encode_into(&mut row, value);
         Some(cipher.encrypt(&[], row, ENCRYPTED_HEADER_BYTES))
+    }
+
+    /// Works like [`Self::encrypt`] for a value that contains `plaintext`, but reuses `content`, which must be the
+    /// encryption of `plaintext`.
+    pub(super) fn encrypt_reusing<T: Serialize>(
+        &mut self,
+        tenant: TenantId,
+        keys: &Keys,
+        place: KeyPath,
+        value: &T,
+        (plaintext, content): (&[u8], EncryptedContent<'_>),
+    ) -> Option<Bytes> {
+        let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES / 2 + content.ciphertext.len());
+        row.extend_from_slice(&SPLIT);
+        row.extend_from_slice(&place.0.to_be_bytes());
+        // The content was part of a command, whose size is limited.
+        row.extend_from_slice(&(content.ciphertext.len() as u32).to_be_bytes());
+        row.extend_from_slice(&content.key);
+        let start = row.len();
+        codec::encode_into(&mut row, value);
+        if !row[start..].ends_with(plaintext) {
+            return self.encrypt(tenant, keys, place, value);
+        }
+        row.truncate(row.len() - plaintext.len());
+        let cipher = self.cipher(tenant, keys, place)?;
+        cipher.encrypt_tail([0; NONCE_BYTES], &SPLIT, &mut row, SPLIT_HEADER_BYTES);
+        row.extend_from_slice(content.ciphertext);
+        Some(row.into())
+    }
+
+    fn cipher(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath) -> Option<Cipher> {
+        let group = place.group();
+        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, group)) {
+            self.0.clear();
+        }
+        let key = self.0.entry((tenant, group)).or_default().key(keys, place)?;
+        Some(Cipher::new(&key))
     }
 }
 
@@ -323,8 +407,8 @@ pub fn plain<T: Serialize>(value: &T) -> Bytes {
 /// Decrypts one tenant's rows with a snapshot of the tenant's encryption keys.
 pub struct Decryptor {
     keys: Arc<Keys>,
-    /// The last group of keys used, and its seed. Consecutive rows usually belong to the same conversation.
-    last: Cell<Option<(KeyPath, Option<Seed>)>>,
+    /// The path to the last key used. Consecutive rows usually belong to the same conversation.
+    last: Cell<PathSeeds>,
 }
 
 impl Decryptor {
@@ -358,7 +442,7 @@ impl Decryptor {
     /// # Errors
     /// Returns an error if the row is corrupt or has an unknown format.
     pub fn open<T: DeserializeOwned>(&self, row: &[u8]) -> io::Result<Option<T>> {
-        let Some(sealed) = row.strip_prefix(&ENCRYPTED) else {
+        let Some(sealed) = row.strip_prefix(&ENCRYPTED).or_else(|| row.strip_prefix(&SPLIT)) else {
             return read_plain(row).map(Some);
         };
         let unknown = || {
@@ -369,14 +453,25 @@ impl Decryptor {
         };
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
         let place = KeyPath(u128::from_be_bytes(*place));
-        let group = place.group();
-        let cached = self.last.get().filter(|(known, _)| *known == group);
-        let (_, seed) = cached.unwrap_or_else(|| (group, self.keys.key(group)));
-        self.last.set(Some((group, seed)));
-        let Some(cipher) = cipher(&self.keys, seed, place) else {
+        let mut path = self.last.get();
+        let key = path.key(&self.keys, place);
+        self.last.set(path);
+        let Some(key) = key else {
             return Ok(None);
         };
-        let value = codec::decode(&cipher.open(&[], sealed)?, ROW_VALUE_MAX_BYTES);
+        let cipher = Cipher::new(&key);
+        let value = if row.starts_with(&SPLIT) {
+            let (length, rest) = sealed.split_first_chunk::<4>().ok_or_else(unknown)?;
+            let head_length = rest.len().checked_sub(u32::from_be_bytes(*length) as usize);
+            let (head, ciphertext) = rest.split_at(head_length.ok_or_else(unknown)?);
+            let head = cipher.open(&SPLIT, head)?;
+            let (&key, start) = head.split_first_chunk::<16>().ok_or_else(unknown)?;
+            let content = EncryptedContent { key, ciphertext }.decrypt()?;
+            [start, content.as_slice()].concat()
+        } else {
+            cipher.open(&[], sealed)?
+        };
+        let value = codec::decode(&value, ROW_VALUE_MAX_BYTES);
         value.map(Some).map_err(io::Error::other)
     }
 }
@@ -450,6 +545,28 @@ mod tests {
                 .unwrap()
                 .is_some()
         );
+    }
+
+    #[test]
+    fn cached_seeds_lead_to_the_same_keys_as_the_tree() {
+        let (tenant, mut state) = (TenantId(1), State::new());
+        let (name, seed) = ("shop".to_owned(), [7; 16]);
+        for (index, command) in (1..).zip([Command::PutTenant { name }, Command::InitializeKeys { seed }]) {
+            let envelope = Envelope {
+                schema: COMMAND_SCHEMA,
+                tenant,
+                key: None,
+                command,
+            };
+            state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
+        }
+        let keys = state.tenant(tenant).expect("the tenant exists").keys();
+        let message = |id: u128, seq| KeyPath::message(ConversationId(id << 80), seq);
+        let others = [message(2, 139), KeyPath::customer(CustomerNumber(9)), message(1, 3)];
+        let mut path = PathSeeds::default();
+        for leaf in (0..140).map(|seq| message(1, seq)).chain(others) {
+            assert_eq!(path.key(keys, leaf), keys.key(leaf), "{leaf:?}");
+        }
     }
 
     #[test]

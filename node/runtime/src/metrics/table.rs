@@ -168,6 +168,10 @@ pub const METRICS: &[Metric] = &[
         "Outbound channel messages, by outcome: accepted, rejected, retried, unknown (possibly sent).",
     ),
     counter(
+        "kaiwa_commands_undecryptable_total",
+        "Commands in the Raft log that were rejected because they could not be decrypted, normally after their tenant was deleted.",
+    ),
+    counter(
         "kaiwa_conversations_restored_total",
         "Closed conversations that were read from storage and brought back into memory for a command.",
     ),

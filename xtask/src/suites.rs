@@ -52,6 +52,8 @@ pub(crate) enum Suite {
     Integrations,
     /// Test recovery from power loss, S3 storage, encryption with `age` and virus scanning with ClamAV
     Storage,
+    /// Test the archive, search, analytics and event streams against real servers
+    History,
     /// Test the HTTP API, SCIM and webhooks with third-party tools such as Schemathesis
     Api,
     /// Test abuse limits, isolation, sessions, secrets, redaction and erasure against a running node
@@ -96,6 +98,7 @@ impl Suite {
             Self::Channels => suites.channels(),
             Self::Integrations => suites.integrations(),
             Self::Storage => suites.storage(),
+            Self::History => suites.history(),
             Self::Api => suites.api(),
             Self::Security => suites.security(),
             Self::Ops => suites.ops(),
@@ -165,6 +168,18 @@ fn optimized_test(name: &str, target: &str, filter: &str) -> Check {
     let optimize = |package| format!("--config profile.dev.package.{package}.opt-level=1");
     let target = format!("{} {} {target}", optimize("kaiwa-routing"), optimize("kaiwa-cluster"));
     cargo_test(name, &target, filter).load(Load::Background)
+}
+
+/// Returns the check that runs the search conformance tests against OpenSearch.
+fn opensearch() -> Check {
+    let test = "cargo test --package kaiwa-search --lib";
+    let run = Step::new(&format!(
+        "python3 chaos-tests/counterparts/opensearch.py {test} -- --ignored"
+    ));
+    Check::new("opensearch", [run])
+        .after(Step::new(&format!("{test} --no-run")))
+        .needs(&[PYTHON, Conda("opensearch", "opensearch=3.5")])
+        .load(Load::Exclusive)
 }
 
 struct Suites<'a> {
@@ -359,6 +374,10 @@ impl Suites<'_> {
             )
             .needs(&[Root, Debian("mkfs.ext4", "e2fsprogs mount")]),
         ]
+    }
+
+    fn history(&self) -> Vec<Check> {
+        vec![opensearch()]
     }
 
     fn api(&self) -> Vec<Check> {

@@ -9,6 +9,7 @@ mod dsl;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -27,6 +28,10 @@ use crate::record::{Kind, VERSION};
 
 /// The size at which a bulk request is sent.
 const BULK_BYTES: usize = 4 << 20;
+
+/// How long a purge waits before it merges. OpenSearch keeps deleted documents for its replicas until it next renews
+/// their retention leases, which it does every 30 seconds.
+const LEASE_RENEWAL_WAIT: Duration = Duration::from_secs(45);
 
 /// The ID of the document that holds the position, and the name of its field.
 const POSITION: &str = "position";
@@ -203,6 +208,7 @@ impl SearchIndex for OpenSearchIndex {
     }
 
     async fn purge(&self) -> Result<(), SearchError> {
+        tokio::time::sleep(LEASE_RENEWAL_WAIT).await;
         // The first flush releases deleted documents from the translog, and the second releases the old segments.
         for action in ["_flush", "_forcemerge?only_expunge_deletes=true", "_refresh", "_flush"] {
             let request = self.client.request(Method::POST, &format!("{}*/{action}", self.prefix));

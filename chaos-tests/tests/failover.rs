@@ -87,7 +87,14 @@ async fn assert_documented_metrics_exported(world: &World) -> Result<()> {
     let missing: Vec<&str> = names
         .into_iter()
         // Gauges without a value are not exported. Wait estimates need more time, and this test has no webhooks.
-        .filter(|name| !["kaiwa_estimate_coverage_ratio", "kaiwa_webhook_lag_seconds"].contains(name))
+        .filter(|name| {
+            ![
+                "kaiwa_estimate_coverage_ratio",
+                "kaiwa_webhook_lag_seconds",
+                "kaiwa_stream_lag_seconds",
+            ]
+            .contains(name)
+        })
         .filter(|name| !scrapes.iter().any(|scrape| scrape.has(name)))
         .collect();
     anyhow::ensure!(

@@ -35,7 +35,7 @@ async fn receive(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body
             _ => {}
         }
     }
-    let event: Value = serde_json::from_str(&body).expect("JSON");
+    let body: Value = serde_json::from_str(&body).expect("JSON");
     let id = headers["webhook-id"].to_str().expect("an id").to_owned();
     assert!(
         headers.contains_key("webhook-signature")
@@ -43,7 +43,21 @@ async fn receive(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body
                 .as_bytes()
                 .starts_with(b"application/cloudevents")
     );
-    receiver.taken.lock().unwrap().push((id, event));
+    let mut taken = receiver.taken.lock().unwrap();
+    match body {
+        Value::Array(events) => {
+            assert!(
+                id.starts_with("batch_") && (1..=10).contains(&events.len()),
+                "{id}: {events:?}"
+            );
+            taken.extend(
+                events
+                    .into_iter()
+                    .map(|event| (event["id"].as_str().expect("an id").to_owned(), event)),
+            );
+        }
+        event => taken.push((id, event)),
+    }
     StatusCode::NO_CONTENT
 }
 
@@ -70,12 +84,18 @@ async fn every_event_arrives_in_order_despite_failover() {
     let receiver = Arc::new(Receiver::default());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap());
-    let router = Router::new().route("/hook", post(receive)).with_state(receiver.clone());
+    let batched = Arc::new(Receiver::default());
+    let router: Router = Router::new()
+        .route("/hook", post(receive).with_state(receiver.clone()))
+        .route("/hook/batched", post(receive).with_state(batched.clone()));
     let serving = tokio::spawn(async move { axum::serve(listener, router).await });
 
     let changes = json!({ "changes": [
         { "kind": "secret", "name": "ours", "resource": { "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" } },
         { "kind": "webhook", "name": "all", "resource": { "url": url, "secrets": ["ours"], "types": ["conversation.message"] } },
+        { "kind": "webhook", "name": "in batches", "resource": {
+            "url": format!("{url}/batched"), "secrets": ["ours"], "types": ["conversation.message"], "batch_size": 10, "concurrency": 2,
+        } },
         { "kind": "webhook", "name": "dead", "resource": { "url": "http://127.0.0.1:9/", "secrets": ["ours"] } },
     ]});
     nodes.admin(Method::POST, "resources", Some(changes)).await;
@@ -101,6 +121,7 @@ async fn every_event_arrives_in_order_despite_failover() {
         }
     };
     receiver.is_moody.store(true, Ordering::Relaxed);
+    batched.is_moody.store(true, Ordering::Relaxed);
     say(&nodes.cluster.api_url(1).unwrap(), 0..20).await;
 
     let status = nodes.cluster.status(1).await.unwrap();
@@ -113,13 +134,17 @@ async fn every_event_arrives_in_order_despite_failover() {
     nodes.cluster.kill(leader).unwrap();
     say(&nodes.cluster.api_url(other).unwrap(), 20..40).await;
     receiver.is_moody.store(false, Ordering::Relaxed);
+    batched.is_moody.store(false, Ordering::Relaxed);
 
     let expected: Vec<String> = (0..40).map(|number| number.to_string()).collect();
     let until = Instant::now() + 3 * TIMEOUT;
     loop {
-        let texts = texts(&receiver);
-        if texts.len() == chats.len() && texts.values().all(|all| all.len() == 40) {
-            assert!(texts.values().all(|all| *all == expected), "{texts:#?}");
+        let texts: Vec<_> = texts(&receiver)
+            .into_values()
+            .chain(texts(&batched).into_values())
+            .collect();
+        if texts.len() == 2 * chats.len() && texts.iter().all(|all| all.len() == 40) {
+            assert!(texts.iter().all(|all| *all == expected), "{texts:#?}");
             break;
         }
         assert!(Instant::now() < until, "{texts:#?}");

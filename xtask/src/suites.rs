@@ -377,7 +377,21 @@ impl Suites<'_> {
     }
 
     fn history(&self) -> Vec<Check> {
-        vec![opensearch()]
+        let stream = |broker| {
+            let script = Step::new(&format!("python3 chaos-tests/counterparts/streams.py {broker}"));
+            self.with_binary(broker, script)
+        };
+        let nats = [
+            PYTHON,
+            OPENSSL,
+            Extracted("nats-server", "nats-server"),
+            PyPi("nats-py==2.17.0"),
+        ];
+        vec![
+            opensearch(),
+            stream("nats").needs(&nats),
+            stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
+        ]
     }
 
     fn api(&self) -> Vec<Check> {

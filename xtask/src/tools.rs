@@ -50,7 +50,9 @@ fn search_path(workspace: &Workspace) -> Vec<PathBuf> {
     let mut directories = vec![workspace.target("tools/python/bin")];
     directories.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
     directories.extend(["/usr/sbin".into(), "/sbin".into()]);
-    directories.extend(["tools/debian/usr/bin", "tools/conda/bin"].map(|path| workspace.target(path)));
+    directories.extend(
+        ["tools/debian/usr/bin", "tools/debian/usr/sbin", "tools/conda/bin"].map(|path| workspace.target(path)),
+    );
     directories
 }
 

@@ -1,5 +1,8 @@
 //! `kaiwa-bench webhooks`: measures webhook delivery to many receivers. In the second phase, one receiver becomes slow
-//! and another drops its connections. The other receivers must be unaffected.
+//! and another drops its connections. The other receivers must be unaffected. With `--backlog`, it measures the
+//! throughput of one webhook instead.
+
+mod throughput;
 
 use std::collections::HashSet;
 use std::process::ExitCode;
@@ -50,6 +53,21 @@ pub(crate) struct WebhooksArgs {
     /// increase is 50 ms or less
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
+    /// Measure throughput instead: the rate at which one webhook delivers a backlog of this many events
+    #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u64).range(1..))]
+    backlog: Option<u64>,
+    /// Number of conversations in the backlog
+    #[arg(long, default_value_t = 500, requires = "backlog", value_parser = clap::value_parser!(u64).range(1..))]
+    conversations: u64,
+    /// Response time of the backlog's receiver, in milliseconds
+    #[arg(long, default_value_t = 100, requires = "backlog")]
+    delay_ms: u64,
+    /// The webhook's `batch_size` setting
+    #[arg(long, requires = "backlog")]
+    batch_size: Option<u16>,
+    /// The webhook's `concurrency` setting
+    #[arg(long, requires = "backlog")]
+    concurrency: Option<u16>,
     #[command(flatten)]
     place: TargetArgs,
     #[command(flatten)]
@@ -59,7 +77,10 @@ pub(crate) struct WebhooksArgs {
 /// Runs the webhook delivery test and reports the results.
 pub(super) fn run(args: &WebhooksArgs) -> Result<ExitCode> {
     ensure!(args.rate > 0.0, "--rate must be greater than 0");
-    let finding = run::runtime()?.block_on(make(args))?;
+    let finding = match args.backlog {
+        Some(events) => run::runtime()?.block_on(throughput::measure(args, events))?,
+        None => run::runtime()?.block_on(make(args))?,
+    };
     args.output.end(&finding)
 }
 
@@ -149,11 +170,11 @@ struct Writer {
 }
 
 impl Writer {
-    async fn begin(stage: &RunFixture) -> Result<Self> {
+    async fn begin(stage: &RunFixture, customer: &str) -> Result<Self> {
         let mut writer = Self {
             http: client()?,
             conversations: format!("{}/v1/conversations", stage.urls[0]),
-            token: stage.tenants[0].token(Role::Customer, "ann")?,
+            token: stage.tenants[0].token(Role::Customer, customer)?,
             path: String::new(),
             due: Vec::new(),
         };
@@ -233,7 +254,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     let receivers = Arc::new(Receivers::default());
     let listening = tokio::spawn(Arc::clone(&receivers).listen(listener));
     set(args, &stage, &address).await?;
-    let mut writer = Writer::begin(&stage).await?;
+    let mut writer = Writer::begin(&stage, "ann").await?;
     writer.write(Instant::now()).await?;
     until_all_have(args, &receivers, 0).await;
 

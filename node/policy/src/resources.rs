@@ -32,6 +32,7 @@ mod redaction_rule;
 mod retention_rule;
 mod role;
 mod secret;
+mod stream;
 mod survey;
 mod tag;
 mod team;
@@ -61,6 +62,7 @@ pub use redaction_rule::{RedactionRule, Redactor};
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;
 pub use secret::Secret;
+pub use stream::{Stream, StreamAuthentication, StreamBroker};
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
 pub use team::Team;
@@ -70,7 +72,7 @@ pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 23] = [
+pub const KINDS: [Kind; 24] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -82,6 +84,7 @@ pub const KINDS: [Kind; 23] = [
     Kind::of::<Secret>(),
     Kind::of::<LlmProvider>(),
     Kind::of::<Webhook>(),
+    Kind::of::<Stream>(),
     Kind::of::<ChannelAccount>(),
     Kind::of::<VoiceLine>(),
     Kind::of::<WebRtc>(),

@@ -139,10 +139,18 @@ pub const CIPHER_CACHE_MAX: usize = 16_384;
 /// The maximum number of customer IDs that a query reads for one contact. A contact has several IDs when customer
 /// records have been merged.
 pub const MERGED_MAX: usize = 100;
-/// The maximum number of concurrent requests per webhook.
+/// The number of concurrent requests of a channel account, and of a webhook whose tenant has reached
+/// [`WEBHOOK_TENANT_REQUESTS_MAX`].
 pub const WEBHOOK_CONCURRENCY: usize = 8;
+/// The number of concurrent requests of all of a tenant's webhooks at which each is limited to
+/// [`WEBHOOK_CONCURRENCY`], so that slow receivers cannot use up the node's sockets.
+pub const WEBHOOK_TENANT_REQUESTS_MAX: usize = 1_024;
+/// The maximum size of the events in a batch, in bytes. It is half of Kafka's default limit.
+pub const WEBHOOK_BATCH_MAX_BYTES: usize = 512 << 10;
 /// The maximum number of undelivered events that a webhook tracks. At the limit, it stops reading new events.
 pub const WEBHOOK_OPEN_MAX: usize = 500;
+/// How many events that wait behind a rejected event of their conversation are exempt from [`WEBHOOK_OPEN_MAX`].
+pub const WEBHOOK_BLOCKED_MAX: usize = 2_000;
 /// The maximum number of events that a webhook keeps retrying after the receiver rejected them. Above this limit, the
 /// oldest moves to the dead-letter list.
 pub const WEBHOOK_HELD_MAX: usize = 150;

@@ -299,6 +299,21 @@ pub fn webhook_lag_seconds(tenant: &str, behind: Duration) {
     gauge!("kaiwa_webhook_lag_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
 }
 
+/// Counts an attempt to publish to a stream: `delivered`, `rejected` or `unavailable`.
+pub fn stream_attempt(outcome: &'static str) {
+    counter!("kaiwa_stream_attempts_total", "outcome" => outcome).increment(1);
+}
+
+/// Sets the age of the oldest unpublished event across a tenant's streams.
+pub fn stream_lag_seconds(tenant: &str, lag: Duration) {
+    gauge!("kaiwa_stream_lag_seconds", "tenant" => tenant.to_owned()).set(lag.as_secs_f64());
+}
+
+/// Counts events that a webhook, stream or channel account gave up on: `expired` or `dead_lettered`.
+pub fn events_undelivered(reason: &'static str, count: u64) {
+    counter!("kaiwa_events_undelivered_total", "reason" => reason).increment(count);
+}
+
 /// Counts a message received from an external channel, such as email or SMS. It is labeled `accepted` if `taken` is
 /// true, and `rejected` otherwise.
 pub fn channel_received(taken: bool) {

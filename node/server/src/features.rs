@@ -11,6 +11,7 @@ use files::FilesFeature;
 use identity::IdentityFeature;
 use identity::accounts::AccountsFeature;
 use runtime::config::NodeConfig;
+use streams::StreamsFeature;
 use voice::VoiceFeature;
 use webhooks::WebhooksFeature;
 
@@ -18,6 +19,7 @@ use webhooks::WebhooksFeature;
 pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
     Ok(vec![
         Arc::new(WebhooksFeature),
+        Arc::new(StreamsFeature),
         Arc::new(FilesFeature::new(&config.files).context("files.bucket")?),
         Arc::new(ChannelsFeature { lmtp }),
         Arc::new(AutomationFeature),

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
-use engine::actors::sink::Sink;
+use engine::actors::sink::{PerTenant, Sink};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::pages::FeedCaches;
-use crate::{WebhookSink, routes};
+use crate::routes;
+use crate::sink::WebhookSink;
 
 /// The feature that adds webhook delivery to a node. It also provides the event cache that messaging channels use to
 /// send outbound messages.
@@ -27,6 +28,7 @@ impl Feature for WebhooksFeature {
         vec![Arc::new(WebhookSink {
             egress: state.egress.clone(),
             pages: state.extension::<FeedCaches>().clone(),
+            requests: PerTenant::default(),
         })]
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! Each webhook is a subscription on the shard's leader. It records its [`progress`] in a replicated checkpoint, from
 //! which a new leader continues. Delivery is therefore at least once, and every attempt for an event has the same
-//! `webhook-id`.
+//! event ID.
 //!
-//! Outbound channels use the same loop, [`deliver`]. Some of their messages must not be sent twice. For those, the
+//! Streams and outbound channels use the same loop, [`deliver`]. Some channel messages must not be sent twice. For those, the
 //! checkpoint lists each message before it is sent, and a message that was in flight when the leader failed is reported
 //! to the agent.
 //!
@@ -43,10 +43,12 @@ pub mod pages;
 pub mod progress;
 pub mod routes;
 pub mod sending;
+mod sink;
 #[cfg(test)]
 mod tests;
 
 pub use self::feature::WebhooksFeature;
+pub use self::sink::WebhookSink;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -55,12 +57,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::shards::Lane;
-use engine::actors::sink::{PerTenant, Sink, Subscription};
-use engine::feed::wants;
+use engine::actors::sink::Subscription;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use policy::resources::{Resource, Secret, Webhook};
-use runtime::egress::Egress;
 use routing::command::Command;
 use routing::ids::Millis;
 use routing::keys::Keys;
@@ -69,12 +68,14 @@ use runtime::clock::now_ms;
 use runtime::metrics;
 
 use crate::pages::FeedCache;
-use crate::progress::{DeliveryProgress, DeliveryQueue};
-use crate::sending::WebhookEndpoint;
+use crate::progress::{DeliveryLimits, DeliveryProgress, DeliveryQueue};
 
 /// The interval between checkpoint writes. Events that were delivered since the last write are sent again after a
 /// failover.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval between checkpoint writes while the feed has only unwanted events. Without them, the stored position
+/// would expire and those events would count as missed.
+const IDLE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// The timeout for one checkpoint write.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between updates of the lag metric while events are undelivered.
@@ -114,6 +115,10 @@ pub enum DeliveryOutcome {
     Delivered,
     /// The receiver rejected this event. Contains the reason.
     Rejected(String),
+    /// The receiver failed to process this event. It counts as a rejection, or as an outage if many events are failing.
+    ServerError(String),
+    /// No retry can deliver this event, for example because it is too large. It is dead-lettered at once.
+    Undeliverable(String),
     /// The receiver is unreachable or overloaded. Contains the reason and the requested retry delay in milliseconds (0
     /// if none).
     Unavailable(String, u64),
@@ -124,11 +129,11 @@ pub enum DeliveryOutcome {
 }
 
 impl DeliveryOutcome {
-    /// Returns the `outcome` label of `kaiwa_webhook_attempts_total`.
-    fn label(&self) -> &'static str {
+    /// Returns the `outcome` label for metrics.
+    pub fn label(&self) -> &'static str {
         match self {
             Self::Delivered => "delivered",
-            Self::Rejected(_) | Self::Refused(_) => "rejected",
+            Self::Rejected(_) | Self::ServerError(_) | Self::Undeliverable(_) | Self::Refused(_) => "rejected",
             Self::Unavailable(..) => "unavailable",
             Self::Gone => "gone",
         }
@@ -152,70 +157,28 @@ pub trait Destination: Send + Sync {
         true
     }
 
+    /// Returns how many events this destination can take now. One that takes batches must implement
+    /// [`Self::send_batch`].
+    fn limits(&self) -> DeliveryLimits {
+        DeliveryLimits::default()
+    }
+
+    /// Sets the gauge for the age of the oldest event that destinations of this kind have not delivered.
+    fn report_lag(&self, tenant: &str, lag: Duration) {
+        metrics::webhook_lag_seconds(tenant, lag);
+    }
+
+    /// Makes one attempt to deliver `events`, of which there is at least one. The outcome applies to all of them.
+    async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
+        self.send(Arc::clone(&events[0]), false).await
+    }
+
     /// Makes one attempt to deliver `event`.
     ///
     /// `may_have_left` is `true` if the event may already have been sent, for example just before a failover. If
     /// duplicates are unsafe for this destination, it must then record a final delivery status instead of sending the
     /// event.
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome;
-}
-
-/// The event consumer that delivers a tenant's events to its webhooks. It reads the event feed directly instead of
-/// going through conversation actors, because some events belong to no conversation.
-pub struct WebhookSink {
-    /// The client that sends the requests.
-    pub egress: Egress,
-    /// Each tenant's cache of recent events, which is shared with outbound messaging channels.
-    pub pages: Arc<PerTenant<FeedCache>>,
-}
-
-#[async_trait]
-impl Sink for WebhookSink {
-    fn kind(&self) -> &'static str {
-        Webhook::KIND
-    }
-
-    fn depends_on(&self) -> &'static [&'static str] {
-        &[Secret::KIND]
-    }
-
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        let pages = self
-            .pages
-            .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
-        let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
-        let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
-            return Ok(());
-        };
-        let mut secrets = Vec::new();
-        for name in &webhook.secrets {
-            secrets.extend(pages.resource::<Secret>(name)?);
-        }
-        let endpoint = WebhookDestination {
-            receiver: WebhookEndpoint::new(&self.egress, &webhook, &secrets)?,
-            types: webhook.types,
-        };
-        deliver(subscription, &pages, &endpoint).await
-    }
-}
-
-struct WebhookDestination {
-    receiver: WebhookEndpoint,
-    types: Vec<String>,
-}
-
-#[async_trait]
-impl Destination for WebhookDestination {
-    fn wants(&self, event: &OutboundEvent) -> bool {
-        wants(&self.types, &event.kind)
-    }
-
-    async fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> DeliveryOutcome {
-        let outcome = self.receiver.send(&event).await;
-        metrics::webhook_attempt(outcome.label());
-        outcome
-    }
 }
 
 /// Recent chat messages that are held for forwarding in case the customer leaves the chat without reading them. The
@@ -281,6 +244,7 @@ pub async fn deliver(
             progress.retry_now();
         }
         let mut delivery = DeliveryLoop {
+            reported_missed: progress.missed,
             subscription: &mut *subscription,
             pages,
             destination,
@@ -305,8 +269,9 @@ fn checkpoint(subscription: &Subscription) -> Option<Checkpoint> {
         .cloned()
 }
 
-async fn attempt(destination: &dyn Destination, event: Arc<OutboundEvent>) -> (u64, DeliveryOutcome) {
-    (event.number, destination.send(event, false).await)
+async fn attempt(destination: &dyn Destination, events: Vec<Arc<OutboundEvent>>) -> (Vec<u64>, DeliveryOutcome) {
+    let outcome = destination.send_batch(&events).await;
+    (events.iter().map(|event| event.number).collect(), outcome)
 }
 
 /// The state of the loop that delivers events to one destination. It is rebuilt from the stored checkpoint whenever
@@ -323,6 +288,8 @@ struct DeliveryLoop<'a> {
     revision: u64,
     checkpointed_at: Instant,
     reported: Instant,
+    /// The number of missed events that have been logged and counted.
+    reported_missed: u64,
 }
 
 impl DeliveryLoop<'_> {
@@ -331,8 +298,11 @@ impl DeliveryLoop<'_> {
     async fn recover(&mut self) -> anyhow::Result<()> {
         let open: Vec<u64> = self.deliveries.checkpoint().open.keys().copied().collect();
         for number in open {
-            let found = self.pages.at(number).await?;
-            let mut event = found.filter(|event| self.destination.wants(event));
+            let Some(found) = self.pages.at(number).await? else {
+                self.deliveries.discard(number, true);
+                continue;
+            };
+            let mut event = Some(found).filter(|event| self.destination.wants(event));
             let is_uncertain =
                 self.deliveries.checkpoint().leaving.contains(&number) && !self.destination.is_idempotent();
             if is_uncertain && let Some(event) = event.take() {
@@ -356,23 +326,25 @@ impl DeliveryLoop<'_> {
             if !is_stopping {
                 self.read_feed().await?;
                 self.reload_after_erasure().await?;
-                let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next(now_ms())).collect();
+                self.deliveries.limits = self.destination.limits();
+                let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next_batch(now_ms())).collect();
                 if !due.is_empty() && !self.destination.is_idempotent() {
                     // Record these as in flight first, so that a new leader knows that they may have been sent.
-                    self.deliveries.mark_in_flight(&due);
+                    self.deliveries.mark_in_flight(&due.concat());
                     self.write_checkpoint().await?;
                 }
-                for event in due {
-                    sending.push(attempt(self.destination, event));
+                for events in due {
+                    sending.push(attempt(self.destination, events));
                 }
             }
             if self.deliveries.changed && self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL {
                 self.write_checkpoint().await?;
             }
             self.report_lag();
+            self.report_undelivered();
             let deadline = self.next_deadline().filter(|_| !is_stopping);
             tokio::select! {
-                Some((number, outcome)) = sending.next() => self.record_outcome(number, outcome),
+                Some((numbers, outcome)) = sending.next() => self.record_outcome(&numbers, &outcome),
                 _ = self.subscription.changed(), if !is_stopping => {}
                 () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
             }
@@ -394,8 +366,8 @@ impl DeliveryLoop<'_> {
             for old in self.deliveries.queued() {
                 match self.pages.at(old.number).await? {
                     Some(new) if new.kind == old.kind || self.destination.wants(&new) => self.deliveries.replace(new),
-                    Some(_) => self.deliveries.discard(&old, false),
-                    None => self.deliveries.discard(&old, true),
+                    Some(_) => self.deliveries.discard(old.number, false),
+                    None => self.deliveries.discard(old.number, true),
                 }
             }
             for old in std::mem::take(&mut self.recent.events) {
@@ -418,6 +390,7 @@ impl DeliveryLoop<'_> {
             if events.is_empty() {
                 break;
             }
+            deliveries.changed |= self.checkpointed_at.elapsed() >= IDLE_CHECKPOINT_INTERVAL;
             for event in events {
                 let wanted = destination.wants(&event);
                 if wanted {
@@ -450,14 +423,14 @@ impl DeliveryLoop<'_> {
             .min()
     }
 
-    fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome) {
+    fn record_outcome(&mut self, numbers: &[u64], outcome: &DeliveryOutcome) {
         let before = self
             .deliveries
             .checkpoint()
             .down
             .as_ref()
             .map_or(0, |down| down.attempts);
-        self.deliveries.record_outcome(number, outcome, now_ms());
+        self.deliveries.record_batch(numbers, outcome, now_ms());
         // Log once per outage instead of once per failed attempt.
         if let Some(down) = &self.deliveries.checkpoint().down
             && before < down.attempts
@@ -478,7 +451,22 @@ impl DeliveryLoop<'_> {
                 .pages
                 .oldest_undelivered(&subscription.resource, oldest_ms, 2 * LAG_REPORT_INTERVAL);
             let behind = Duration::from_millis(now_ms().saturating_sub(oldest_ms));
-            metrics::webhook_lag_seconds(&subscription.leader.tenant_name(subscription.tenant), behind);
+            self.destination
+                .report_lag(&subscription.leader.tenant_name(subscription.tenant), behind);
+        }
+    }
+
+    /// Logs and counts the events that expired or were dead-lettered since the last call.
+    fn report_undelivered(&mut self) {
+        let missed = self.deliveries.checkpoint().missed;
+        let expired = missed - std::mem::replace(&mut self.reported_missed, missed);
+        let dead_lettered = std::mem::take(&mut self.deliveries.dead_lettered);
+        for (reason, count) in [("expired", expired), ("dead_lettered", dead_lettered)] {
+            if count > 0 {
+                let (tenant, resource) = (self.subscription.tenant, &self.subscription.resource);
+                tracing::warn!(%tenant, %resource, reason, count, "events were not delivered");
+                metrics::events_undelivered(reason, count);
+            }
         }
     }
 

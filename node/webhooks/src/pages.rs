@@ -13,7 +13,7 @@ use engine::query::{self, FileState, LocalReader, Query};
 use engine::secrets::Unsealer;
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
-use policy::resources::{Resource, id_of};
+use policy::resources::{Resource, Stream, id_of};
 use routing::files::parts;
 use routing::ids::{FileId, Millis, TenantId};
 use routing::keys::Keys;
@@ -128,12 +128,14 @@ impl FeedCache {
     }
 
     /// Records that the oldest undelivered event for `destination` has the timestamp `at_ms`. Returns the oldest such
-    /// timestamp across the tenant's destinations, ignoring reports older than `window`.
+    /// timestamp across the tenant's streams, or across its other destinations, ignoring reports older than `window`.
     pub(crate) fn oldest_undelivered(&self, destination: &ResourceId, at_ms: Millis, window: Duration) -> Millis {
         let mut all = self.undelivered.lock();
         all.retain(|_, (_, reported)| reported.elapsed() < window);
         all.insert(destination.clone(), (at_ms, Instant::now()));
-        all.values().fold(at_ms, |oldest, (at_ms, _)| oldest.min(*at_ms))
+        let is_stream = |id: &ResourceId| id.kind == Stream::KIND;
+        let alike = all.iter().filter(|(id, _)| is_stream(id) == is_stream(destination));
+        alike.fold(at_ms, |oldest, (_, (at_ms, _))| oldest.min(*at_ms))
     }
 
     /// Returns the contents of an uploaded file from the local replica. Returns `None` if the file does not exist, its

@@ -3,7 +3,7 @@
 //! [`DeliveryQueue`] receives events and outcomes, and decides which event to send next. Its [`DeliveryProgress`] is
 //! stored as the resource's checkpoint, from which a new leader continues.
 //!
-//! Events with the same subject, such as a conversation, are sent one at a time and in order. A rejected event
+//! Events with the same subject, such as a conversation, are sent in order, in one request at a time. A rejected event
 //! therefore delays only its own subject, and an unavailable receiver delays only its own deliveries.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use routing::ids::Millis;
 use runtime::limits::{
-    WEBHOOK_CONCURRENCY, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX, WEBHOOK_PARKED_MAX, WEBHOOK_RETRY_WINDOW_MS,
+    WEBHOOK_BATCH_MAX_BYTES, WEBHOOK_BLOCKED_MAX, WEBHOOK_CONCURRENCY, WEBHOOK_HELD_MAX, WEBHOOK_OPEN_MAX,
+    WEBHOOK_PARKED_MAX, WEBHOOK_RETRY_WINDOW_MS,
 };
 use serde::{Deserialize, Serialize};
 
@@ -76,6 +77,28 @@ pub struct DeliveryProgress {
     /// destinations that must not receive duplicates.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub leaving: BTreeSet<u64>,
+    /// The stored form of the `open` events without retry state: the differences between their numbers. It is empty in
+    /// memory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    waiting: Vec<u64>,
+}
+
+/// How many events a destination receives at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeliveryLimits {
+    /// The maximum number of requests in flight.
+    pub concurrency: usize,
+    /// The maximum number of events per request.
+    pub batch_size: usize,
+}
+
+impl Default for DeliveryLimits {
+    fn default() -> Self {
+        Self {
+            concurrency: WEBHOOK_CONCURRENCY,
+            batch_size: 1,
+        }
+    }
 }
 
 fn is_none(count: &u64) -> bool {
@@ -86,15 +109,31 @@ impl DeliveryProgress {
     /// Parses the JSON content of a checkpoint. If it is empty or invalid, delivery starts after the event number
     /// `begins_after`.
     pub fn read(content: &str, begins_after: u64) -> Self {
-        serde_json::from_str(content).unwrap_or_else(|_| Self {
+        let mut progress = serde_json::from_str(content).unwrap_or_else(|_| Self {
             read: begins_after,
             ..Self::default()
-        })
+        });
+        let mut number = 0;
+        for difference in std::mem::take(&mut progress.waiting) {
+            number += difference;
+            progress.open.insert(number, None);
+        }
+        progress
     }
 
-    /// Serializes the progress as JSON for a checkpoint.
+    /// Serializes the progress as JSON for a checkpoint. To bound its size, only the oldest [`WEBHOOK_HELD_MAX`] failing
+    /// events keep their retry state.
     pub fn write(&self) -> Arc<str> {
-        serde_json::to_string(self).unwrap_or_default().into()
+        let (mut stored, mut previous) = (self.clone(), 0);
+        for (number, failure) in std::mem::take(&mut stored.open) {
+            if failure.is_some() && stored.open.len() < WEBHOOK_HELD_MAX {
+                stored.open.insert(number, failure);
+            } else {
+                stored.waiting.push(number - previous);
+                previous = number;
+            }
+        }
+        serde_json::to_string(&stored).unwrap_or_default().into()
     }
 
     /// Resets all backoff, so that failed deliveries are retried immediately.
@@ -122,10 +161,22 @@ impl DeliveryProgress {
 pub struct DeliveryQueue {
     kept: DeliveryProgress,
     events: HashMap<u64, Arc<OutboundEvent>>,
-    /// The sequence numbers of the undelivered events of each subject, such as a conversation, in order. Only a
-    /// subject's first event may be sent.
+    /// The sequence numbers of the undelivered events of each subject, such as a conversation, in order. A
+    /// request takes them from the front.
     lines: HashMap<String, VecDeque<u64>>,
+    /// The first event of each line.
+    fronts: BTreeSet<u64>,
     sending: BTreeSet<u64>,
+    /// The number of requests in flight.
+    requests: usize,
+    /// The events that the receiver rejected, as opposed to those that failed in an outage.
+    rejected: BTreeSet<u64>,
+    /// The events of rejected batches. They are sent one by one, to find those that the receiver does not accept.
+    isolated: BTreeSet<u64>,
+    /// The number of events that this queue has dead-lettered.
+    pub(crate) dead_lettered: u64,
+    /// The limits for the next requests.
+    pub limits: DeliveryLimits,
     /// Whether the progress has changed since the last checkpoint was written.
     pub changed: bool,
 }
@@ -134,11 +185,22 @@ impl DeliveryQueue {
     /// Creates a queue from stored progress. The caller must then reload each undelivered event with
     /// [`Self::push_event`].
     pub fn new(kept: DeliveryProgress) -> Self {
+        let failed = kept
+            .open
+            .iter()
+            .filter(|(_, failure)| failure.is_some() && kept.down.is_none());
+        let rejected = failed.map(|(number, _)| *number).collect();
         Self {
             kept,
             events: HashMap::new(),
             lines: HashMap::new(),
+            fronts: BTreeSet::new(),
             sending: BTreeSet::new(),
+            requests: 0,
+            rejected,
+            isolated: BTreeSet::new(),
+            dead_lettered: 0,
+            limits: DeliveryLimits::default(),
             changed: false,
         }
     }
@@ -157,7 +219,31 @@ impl DeliveryQueue {
 
     /// Returns whether the queue can accept more events, which it cannot if it is full or delivery has stopped.
     pub fn has_capacity(&self) -> bool {
-        self.kept.stopped.is_none() && self.kept.open.len() < WEBHOOK_OPEN_MAX
+        let fronts = self.rejected.intersection(&self.fronts);
+        let blocked: usize = fronts
+            .filter_map(|number| self.line_of(*number))
+            .map(VecDeque::len)
+            .sum();
+        self.kept.stopped.is_none() && self.kept.open.len() < WEBHOOK_OPEN_MAX + blocked.min(WEBHOOK_BLOCKED_MAX)
+    }
+
+    fn line_of(&self, number: u64) -> Option<&VecDeque<u64>> {
+        self.lines.get(&self.events.get(&number)?.subject)
+    }
+
+    fn change_line(&mut self, subject: &str, change: impl FnOnce(&mut VecDeque<u64>)) {
+        let (subject, mut line) = self
+            .lines
+            .remove_entry(subject)
+            .unwrap_or_else(|| (subject.to_owned(), VecDeque::new()));
+        if let Some(front) = line.front() {
+            self.fronts.remove(front);
+        }
+        change(&mut line);
+        if let Some(&front) = line.front() {
+            self.fronts.insert(front);
+            self.lines.insert(subject, line);
+        }
     }
 
     /// Queues `event` for delivery under its feed sequence `number`. If `event` is `None`, that number is marked as
@@ -170,10 +256,10 @@ impl DeliveryQueue {
         match event {
             Some(event) => {
                 self.kept.open.entry(number).or_default();
-                self.lines.entry(event.subject.clone()).or_default().push_back(number);
+                self.change_line(&event.subject, |line| line.push_back(number));
                 self.events.insert(number, event);
             }
-            None => _ = self.kept.open.remove(&number),
+            None => self.close(number),
         }
     }
 
@@ -187,17 +273,18 @@ impl DeliveryQueue {
     pub fn replace(&mut self, event: Arc<OutboundEvent>) {
         // The subject changes if it was the ID of an erased customer.
         self.unload(event.number);
-        let line = self.lines.entry(event.subject.clone()).or_default();
-        line.insert(line.partition_point(|number| *number < event.number), event.number);
+        self.change_line(&event.subject, |line| {
+            line.insert(line.partition_point(|number| *number < event.number), event.number);
+        });
         self.events.insert(event.number, event);
     }
 
     /// Removes a queued event without delivering it. `is_missed` is `true` if it expired from the feed, and `false` if
     /// the destination no longer wants it. The outcome of an attempt in flight is ignored.
-    pub fn discard(&mut self, event: &OutboundEvent, is_missed: bool) {
-        self.close(event.number);
-        self.sending.remove(&event.number);
-        self.kept.leaving.remove(&event.number);
+    pub fn discard(&mut self, number: u64, is_missed: bool) {
+        self.close(number);
+        self.sending.remove(&number);
+        self.kept.leaving.remove(&number);
         self.kept.missed += u64::from(is_missed);
         self.changed = true;
     }
@@ -214,10 +301,9 @@ impl DeliveryQueue {
 
     /// Returns the candidates for the next delivery, as `(next attempt time in Unix milliseconds, sequence number)`.
     /// Each subject, such as a conversation, contributes its oldest undelivered event unless that event is already in
-    /// flight.
+    /// flight. They are ordered by sequence number.
     fn heads(&self) -> impl Iterator<Item = (Millis, u64)> {
-        let lines = self.lines.values().filter_map(|line| line.front().copied());
-        let waiting = lines.filter(|number| !self.sending.contains(number));
+        let waiting = self.fronts.difference(&self.sending).copied();
         let next_ms = |number| {
             let trouble = self.kept.open.get(&number).and_then(Option::as_ref);
             (trouble.map_or(0, |trouble| trouble.next_ms), number)
@@ -225,12 +311,12 @@ impl DeliveryQueue {
         waiting.map(next_ms)
     }
 
-    /// Returns the maximum number of events in flight, and the earliest time for the next attempt.
+    /// Returns the maximum number of requests in flight, and the earliest time for the next attempt.
     fn send_limits(&self) -> (usize, Millis) {
         match &self.kept.down {
             _ if self.kept.stopped.is_some() => (0, 0),
             Some(down) => (1, down.next_ms),
-            None => (WEBHOOK_CONCURRENCY, 0),
+            None => (self.limits.concurrency, 0),
         }
     }
 
@@ -238,19 +324,49 @@ impl DeliveryQueue {
     /// with [`Self::record_outcome`].
     pub fn next(&mut self, now_ms: Millis) -> Option<Arc<OutboundEvent>> {
         let (most, from_ms) = self.send_limits();
-        if self.sending.len() >= most || from_ms > now_ms {
+        if self.requests >= most || from_ms > now_ms {
             return None;
         }
         let (_, number) = match self.kept.down {
             // Rotate through the subjects during an outage, because one particular event may be causing it.
             Some(_) => self.heads().min(),
-            None => self
-                .heads()
-                .filter(|(next_ms, _)| *next_ms <= now_ms)
-                .min_by_key(|(_, number)| *number),
+            None => self.heads().find(|(next_ms, _)| *next_ms <= now_ms),
         }?;
+        let event = self.events.get(&number).cloned()?;
         self.sending.insert(number);
-        self.events.get(&number).cloned()
+        self.requests += 1;
+        Some(event)
+    }
+
+    /// Returns the events of the next request in feed order, or `None` if none can be sent yet. The caller must report
+    /// the result with [`Self::record_batch`].
+    pub fn next_batch(&mut self, now_ms: Millis) -> Option<Vec<Arc<OutboundEvent>>> {
+        let event = self.next(now_ms)?;
+        let (first, mut bytes, size) = (event.number, event.body.len(), self.limits.batch_size);
+        let mut batch = vec![event];
+        let goes_alone = |number: u64| self.rejected.contains(&number) || self.isolated.contains(&number);
+        if size == 1 || self.kept.down.is_some() || goes_alone(first) {
+            return Some(batch);
+        }
+        let due = self.heads().filter(|(next_ms, _)| *next_ms <= now_ms);
+        let fronts = std::iter::once(first).chain(due.map(|(_, number)| number));
+        for line in fronts.filter_map(|front| self.line_of(front)) {
+            let rest = line.iter().filter(|number| **number != first);
+            for event in rest.filter_map(|number| self.events.get(number)) {
+                let fits = batch.len() < size && bytes + event.body.len() <= WEBHOOK_BATCH_MAX_BYTES;
+                if !fits || goes_alone(event.number) || self.sending.contains(&event.number) {
+                    break;
+                }
+                bytes += event.body.len();
+                batch.push(Arc::clone(event));
+            }
+            if batch.len() >= size {
+                break;
+            }
+        }
+        batch.sort_unstable_by_key(|event| event.number);
+        self.sending.extend(batch.iter().map(|event| event.number));
+        Some(batch)
     }
 
     /// Marks `events` as about to be sent. Once this is checkpointed, a leader that takes over knows that they may
@@ -265,12 +381,37 @@ impl DeliveryQueue {
     /// Returns `None` if delivery has stopped, or if nothing can be sent until a new event or outcome arrives.
     pub fn due_ms(&self) -> Option<Millis> {
         let (most, from_ms) = self.send_limits();
-        let (first_ms, _) = self.heads().min().filter(|_| self.sending.len() < most)?;
+        if self.requests >= most {
+            return None;
+        }
+        let (first_ms, _) = self.heads().min()?;
         Some(if self.kept.down.is_some() { from_ms } else { first_ms })
     }
 
     /// Records the outcome of an attempt to deliver event `number`, and schedules a retry if it failed.
     pub fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
+        self.record_batch(&[number], &outcome, now_ms);
+    }
+
+    /// Records the outcome of one request with the events `numbers`.
+    pub fn record_batch(&mut self, numbers: &[u64], outcome: &DeliveryOutcome, now_ms: Millis) {
+        self.requests = self.requests.saturating_sub(1);
+        let is_rejected = matches!(
+            outcome,
+            DeliveryOutcome::Rejected(_) | DeliveryOutcome::ServerError(_) | DeliveryOutcome::Undeliverable(_)
+        );
+        for &number in numbers {
+            if is_rejected && numbers.len() > 1 {
+                self.sending.remove(&number);
+                self.isolated
+                    .extend(self.kept.open.contains_key(&number).then_some(number));
+            } else {
+                self.record_event(number, outcome.clone(), now_ms);
+            }
+        }
+    }
+
+    fn record_event(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
         self.sending.remove(&number);
         self.kept.leaving.remove(&number);
         if !self.kept.open.contains_key(&number) {
@@ -284,8 +425,19 @@ impl DeliveryQueue {
                 self.kept.down = None;
                 self.close(number);
             }
-            DeliveryOutcome::Rejected(answer) => {
+            // With this many failures the receiver is at fault, and dead-lettering would lose its events.
+            DeliveryOutcome::ServerError(answer)
+                if self.rejected.len() >= WEBHOOK_HELD_MAX && !self.rejected.contains(&number) =>
+            {
+                self.record_event(number, DeliveryOutcome::Unavailable(answer, 0), now_ms);
+            }
+            DeliveryOutcome::Undeliverable(answer) => {
                 self.kept.down = None;
+                self.dead_letter(number, answer.chars().take(RESPONSE_EXCERPT_MAX).collect(), now_ms);
+            }
+            DeliveryOutcome::Rejected(answer) | DeliveryOutcome::ServerError(answer) => {
+                self.kept.down = None;
+                self.rejected.insert(number);
                 let trouble = next_failure(trouble, answer, now_ms, u64::MAX);
                 self.schedule_retry(number, trouble, now_ms);
                 self.make_room(now_ms);
@@ -330,22 +482,20 @@ impl DeliveryQueue {
 
     fn close(&mut self, number: u64) {
         self.kept.open.remove(&number);
+        self.rejected.remove(&number);
+        self.isolated.remove(&number);
         self.unload(number);
     }
 
     fn unload(&mut self, number: u64) {
-        if let Some(event) = self.events.remove(&number)
-            && let Some(line) = self.lines.get_mut(&event.subject)
-        {
-            line.retain(|other| *other != number);
-            if line.is_empty() {
-                self.lines.remove(&event.subject);
-            }
+        if let Some(event) = self.events.remove(&number) {
+            self.change_line(&event.subject, |line| line.retain(|other| *other != number));
         }
     }
 
     fn dead_letter(&mut self, number: u64, answer: String, at_ms: Millis) {
         self.close(number);
+        self.dead_lettered += 1;
         self.kept.parked.insert(number, DeadLetter { at_ms, answer });
         while self.kept.parked.len() > WEBHOOK_PARKED_MAX {
             self.kept.parked.pop_first();
@@ -355,14 +505,10 @@ impl DeliveryQueue {
     /// Dead-letters the oldest failing events until at most [`WEBHOOK_HELD_MAX`] remain. This prevents failing events
     /// from filling the queue and blocking others.
     fn make_room(&mut self, now_ms: Millis) {
-        while self.kept.open.values().flatten().count() > WEBHOOK_HELD_MAX {
+        while self.rejected.len() > WEBHOOK_HELD_MAX {
             // Skip events in flight. They may still succeed, and their outcome needs their queue entry.
-            let mut waiting = self
-                .kept
-                .open
-                .iter()
-                .filter(|(number, _)| !self.sending.contains(number));
-            let oldest = waiting.find_map(|(number, trouble)| Some((*number, trouble.as_ref()?.answer.clone())));
+            let answer = |number: &u64| Some((*number, self.kept.open.get(number)?.as_ref()?.answer.clone()));
+            let oldest = self.rejected.difference(&self.sending).find_map(answer);
             let Some((number, answer)) = oldest else { return };
             self.dead_letter(number, answer, now_ms);
         }
@@ -386,207 +532,4 @@ fn next_failure(before: Option<DeliveryFailure>, answer: String, now_ms: Millis,
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const HOUR_MS: u64 = 3_600_000;
-
-    fn event(number: u64, subject: &str) -> Arc<OutboundEvent> {
-        Arc::new(OutboundEvent {
-            number,
-            id: number.to_string(),
-            kind: "conversation.message".to_owned(),
-            subject: subject.to_owned(),
-            at_ms: number,
-            body: Default::default(),
-        })
-    }
-
-    fn with(events: &[(u64, &str)]) -> DeliveryQueue {
-        let mut all = DeliveryQueue::new(DeliveryProgress::default());
-        for (number, subject) in events {
-            all.push_event(*number, Some(event(*number, subject)));
-        }
-        all
-    }
-
-    fn due(all: &mut DeliveryQueue, now_ms: Millis) -> Vec<u64> {
-        std::iter::from_fn(|| all.next(now_ms))
-            .map(|event| event.number)
-            .collect()
-    }
-
-    #[test]
-    fn replaced_events_keep_their_order_and_discarded_ones_are_not_retried() {
-        let mut all = with(&[(1, "hana"), (2, "hana"), (3, "b")]);
-        assert_eq!(due(&mut all, 0), [1, 3]);
-        all.replace(event(1, ""));
-        all.replace(event(2, ""));
-        all.discard(&event(3, "b"), false);
-        assert!(all.queued().iter().all(|event| event.subject.is_empty()));
-        assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
-        all.record_outcome(3, DeliveryOutcome::Rejected("400".to_owned()), 0);
-        all.record_outcome(1, DeliveryOutcome::Delivered, 0);
-        assert_eq!(due(&mut all, HOUR_MS), [2]);
-        assert_eq!(all.checkpoint().open.len(), 1);
-    }
-
-    #[test]
-    fn events_are_ordered_per_subject_without_blocking_other_subjects() {
-        let mut all = with(&[(1, "a"), (2, "a"), (3, "b"), (4, "a")]);
-        assert_eq!(due(&mut all, 0), [1, 3]);
-        all.record_outcome(3, DeliveryOutcome::Delivered, 0);
-        assert_eq!(due(&mut all, 0), [0; 0]);
-        all.record_outcome(1, DeliveryOutcome::Rejected("400".to_owned()), 0);
-        assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
-        all.push_event(5, Some(event(5, "b")));
-        assert_eq!(due(&mut all, 0), [5]);
-        assert_eq!(due(&mut all, 2_000), [1]);
-        all.record_outcome(1, DeliveryOutcome::Delivered, 2_000);
-        assert_eq!(due(&mut all, 2_000), [2]);
-        let open: Vec<_> = all.checkpoint().open.keys().copied().collect();
-        assert_eq!((all.checkpoint().read, open), (5, vec![2, 4, 5]));
-    }
-
-    #[test]
-    fn new_leader_resends_only_unacknowledged_events() {
-        let mut all = with(&[(1, "a"), (2, "b"), (3, "b")]);
-        all.push_event(4, None);
-        due(&mut all, 0);
-        all.record_outcome(1, DeliveryOutcome::Delivered, 0);
-        let kept = DeliveryProgress::read(&all.checkpoint().write(), 0);
-        assert_eq!(&kept, all.checkpoint());
-        let mut next = DeliveryQueue::new(kept);
-        for number in [2, 3] {
-            next.push_event(number, Some(event(number, "b")));
-        }
-        assert_eq!((next.checkpoint().read, due(&mut next, 0)), (4, vec![2]));
-        assert_eq!(
-            DeliveryProgress::read("", 7).read,
-            7,
-            "a new webhook starts at the feed position of its creation"
-        );
-    }
-
-    #[test]
-    fn unavailable_receiver_is_retried_with_backoff_one_event_at_a_time() {
-        let mut all = with(&[(1, "a"), (2, "b"), (3, "c")]);
-        assert_eq!(due(&mut all, 0), [1, 2, 3]);
-        for number in 1..=3 {
-            all.record_outcome(number, DeliveryOutcome::Unavailable("refused".to_owned(), 0), 0);
-        }
-        assert_eq!(
-            all.checkpoint().down.as_ref().map(|down| down.attempts),
-            Some(1),
-            "concurrent failures count as one attempt"
-        );
-        assert_eq!(due(&mut all, 0), [0; 0]);
-        let mut now_ms = 0;
-        let mut tries = 0;
-        while all.checkpoint().stopped.is_none() {
-            now_ms = all.due_ms().expect("a retry is scheduled");
-            let sent = due(&mut all, now_ms);
-            assert_eq!(sent.len(), 1, "at {now_ms}");
-            all.record_outcome(sent[0], DeliveryOutcome::Unavailable("refused".to_owned(), 0), now_ms);
-            tries += 1;
-        }
-        assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
-        assert!(
-            (7_000..9_000).contains(&tries),
-            "expected one attempt every 30 s: {tries}"
-        );
-        assert_eq!((due(&mut all, now_ms * 2), all.due_ms()), (vec![], None));
-
-        let mut kept = all.checkpoint().clone();
-        kept.requeue(None);
-        let mut back = DeliveryQueue::new(kept);
-        for (number, subject) in [(1, "a"), (2, "b"), (3, "c")] {
-            back.push_event(number, Some(event(number, subject)));
-        }
-        assert_eq!(due(&mut back, now_ms), [1, 2, 3], "nothing was lost");
-    }
-
-    #[test]
-    fn event_rejected_for_three_days_is_dead_lettered_and_unblocks_its_subject() {
-        let mut all = with(&[(1, "a"), (2, "a")]);
-        let mut now_ms = 0;
-        while all.checkpoint().parked.is_empty() {
-            assert_eq!(due(&mut all, now_ms), [1]);
-            all.record_outcome(1, DeliveryOutcome::Rejected("500".to_owned()), now_ms);
-            now_ms = all.due_ms().unwrap_or(0).max(now_ms);
-        }
-        assert!(now_ms >= 72 * HOUR_MS - 14_400_000 * 2, "{now_ms}");
-        assert_eq!(due(&mut all, now_ms), [2]);
-        let mut kept = all.checkpoint().clone();
-        kept.requeue(None);
-        assert_eq!(kept.open.keys().copied().collect::<Vec<_>>(), [1, 2]);
-        kept.requeue(Some(0));
-        assert_eq!((kept.read, kept.open.len()), (0, 0), "all events are replayed");
-    }
-
-    #[test]
-    fn event_in_flight_is_not_dead_lettered_to_free_capacity() {
-        let last = WEBHOOK_HELD_MAX as u64 + 1;
-        let mut all = DeliveryQueue::new(DeliveryProgress::default());
-        for number in 1..=last {
-            all.push_event(number, Some(event(number, &number.to_string())));
-            assert_eq!(due(&mut all, 0), [number]);
-            if number < last {
-                all.record_outcome(number, DeliveryOutcome::Rejected("400".to_owned()), 0);
-            }
-        }
-        let again = due(&mut all, HOUR_MS);
-        assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
-        all.record_outcome(last, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
-        let parked: Vec<_> = all.checkpoint().parked.keys().copied().collect();
-        assert_eq!(
-            parked,
-            [WEBHOOK_CONCURRENCY as u64],
-            "the oldest event that is not in flight"
-        );
-        all.record_outcome(1, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
-        assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "the event is retried");
-    }
-
-    #[test]
-    fn rejected_events_do_not_fill_the_queue_or_overflow_the_checkpoint() {
-        let subjects: Vec<String> = (0..WEBHOOK_HELD_MAX as u64 + 50).map(|n| n.to_string()).collect();
-        let mut all = DeliveryQueue::new(DeliveryProgress::default());
-        for (number, subject) in (1..).zip(&subjects) {
-            assert!(all.has_capacity());
-            all.push_event(number, Some(event(number, subject)));
-            assert_eq!(due(&mut all, 0), [number]);
-            all.record_outcome(number, DeliveryOutcome::Rejected("x".repeat(500)), 0);
-        }
-        assert_eq!(
-            (all.checkpoint().open.len(), all.checkpoint().parked.len()),
-            (WEBHOOK_HELD_MAX, 50)
-        );
-        for number in 1_000..1_000 + (WEBHOOK_OPEN_MAX + WEBHOOK_PARKED_MAX) as u64 {
-            all.push_event(number, Some(event(number, "one")));
-            all.kept.parked.entry(number - 900).or_insert_with(|| DeadLetter {
-                at_ms: u64::MAX,
-                answer: "y".repeat(RESPONSE_EXCERPT_MAX),
-            });
-        }
-        while all.kept.parked.len() > WEBHOOK_PARKED_MAX {
-            all.kept.parked.pop_first();
-        }
-        while all.kept.open.len() > WEBHOOK_OPEN_MAX {
-            all.kept.open.pop_last();
-        }
-        let most = all.checkpoint().write().len();
-        assert!(most < routing::limits::CHECKPOINT_MAX_BYTES, "{most}");
-    }
-
-    #[test]
-    fn gone_stops_delivery_and_expired_events_are_counted() {
-        let mut all = with(&[(1, "a")]);
-        due(&mut all, 0);
-        all.record_outcome(1, DeliveryOutcome::Gone, 5);
-        assert!(!all.has_capacity() && all.next(u64::MAX).is_none());
-        let mut late = DeliveryQueue::new(DeliveryProgress::default());
-        late.skip_to(11);
-        assert_eq!((late.checkpoint().read, late.checkpoint().missed), (10, 10));
-    }
-}
+mod tests;

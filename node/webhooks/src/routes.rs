@@ -52,10 +52,10 @@ pub enum WebhookState {
     NoAgents,
 }
 
-/// The delivery status of a webhook or channel account.
+/// The delivery status of a webhook, stream or channel account.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct WebhookStatus {
-    /// The name of the webhook or channel account.
+    /// The name of the webhook, stream or channel account.
     pub name: String,
     /// The current delivery state.
     pub state: WebhookState,
@@ -69,8 +69,8 @@ pub struct WebhookStatus {
     pub lag: u64,
     /// The number of events that have been read but not yet delivered.
     pub in_flight: usize,
-    /// The number of events that were abandoned after failing for three days, or because too many events were failing.
-    /// A replay sends them again.
+    /// The number of events that were abandoned after failing for three days, because too many events were failing, or
+    /// because they are too large for a broker. A replay sends them again.
     pub dead_lettered: usize,
     /// The number of events that expired from the feed before they could be read for delivery.
     pub dropped: u64,
@@ -165,6 +165,14 @@ pub struct RedeliveryRequest {
     pub after: Option<String>,
 }
 
+/// The settings that all kinds of destinations share.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CommonSettings {
+    paused: bool,
+    types: Vec<String>,
+}
+
 /// The settings and delivery progress of a webhook or channel account.
 struct DestinationState {
     is_paused: bool,
@@ -181,11 +189,10 @@ impl DestinationState {
             return Err(unknown(&resource.resource.name));
         };
         let body = resource.body.as_deref().unwrap_or_default();
-        let said = match resource.resource.kind == ChannelAccount::KIND {
-            true => serde_json::from_str(body).map(|said: ChannelAccount| (said.paused, Vec::new())),
-            false => serde_json::from_str(body).map(|said: Webhook| (said.paused, said.types)),
-        };
-        let (is_paused, types) = said.map_err(|_| Problem::internal())?;
+        let CommonSettings {
+            paused: is_paused,
+            types,
+        } = serde_json::from_str(body).map_err(|_| Problem::internal())?;
         Ok(Self {
             is_paused,
             types,
@@ -267,14 +274,14 @@ pub async fn channels(
     Ok(axum::Json(ChannelStatusList { channels }))
 }
 
-/// Returns the delivery status of each of the tenant's resources of `kind` (`webhook` or `channel`), sorted by name.
+/// Returns the delivery status of each of the tenant's resources of `kind` (`webhook`, `stream` or `channel`), sorted by name.
 ///
 /// # Errors
 ///
 /// Returns an error if the tenant does not exist, the cluster is unavailable, or a resource is deleted during the call.
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let FeedPage { last, .. } = state
+    let FeedPage { first, last, .. } = state
         .query(
             tenant,
             query::Feed {
@@ -306,7 +313,8 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
             lag: last.saturating_sub(progress.read),
             in_flight: progress.open.len(),
             dead_lettered: progress.parked.len(),
-            dropped: progress.missed,
+            // A paused or stopped destination counts expired events only when it resumes.
+            dropped: progress.missed + first.saturating_sub(progress.read + 1),
             warnings: Vec::new(),
         });
     }
@@ -427,7 +435,12 @@ pub async fn replay_channel(
     redeliver::<ChannelAccount>(&state, (tenant, &name), admin, key, request).await
 }
 
-async fn redeliver<T: Resource>(
+/// Requeues the dead-lettered events of the resource `name`, or all its events after a cursor, and resumes delivery.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_resource` if the resource does not exist, or 400 `bad_cursor` if `after` is invalid.
+pub async fn redeliver<T: Resource>(
     state: &AppState,
     (tenant, name): (TenantId, &str),
     admin: Administrator,

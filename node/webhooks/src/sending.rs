@@ -1,14 +1,17 @@
 //! Signs and sends webhook requests according to Standard Webhooks 1.0.0 (<https://www.standardwebhooks.com>).
 
+use std::sync::Arc;
+
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
 use hmac::{Hmac, Mac};
 use policy::resources::{Secret, Webhook};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, header};
 use runtime::clock::now_ms;
 use runtime::egress::{Egress, EgressError};
 use runtime::limits::WEBHOOK_RESPONSE_TIMEOUT;
-use sha2::Sha256;
+use sha2::{Digest, Sha256};
 
 use crate::{DeliveryOutcome, OutboundEvent};
 
@@ -19,6 +22,8 @@ pub(super) struct WebhookEndpoint {
     egress: Egress,
     url: String,
     keys: Vec<SigningKey>,
+    /// Whether the body is an array of events.
+    is_batched: bool,
 }
 
 impl WebhookEndpoint {
@@ -29,6 +34,7 @@ impl WebhookEndpoint {
         Ok(Self {
             egress: egress.clone(),
             url: webhook.url.clone(),
+            is_batched: webhook.batch_size.is_some(),
             keys: keys
                 .iter()
                 .map(|bytes| SigningKey::new_from_slice(bytes))
@@ -36,30 +42,45 @@ impl WebhookEndpoint {
         })
     }
 
-    pub(super) async fn send(&self, event: &OutboundEvent) -> DeliveryOutcome {
-        match self.post(event).await {
+    pub(super) async fn send(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
+        match self.post(events).await {
             Ok(response) => classify_response(response.status(), response.headers().get(header::RETRY_AFTER)),
             Err(error) if error.is_permanent() => DeliveryOutcome::Refused(error.to_string()),
             Err(error) => DeliveryOutcome::Unavailable(error.to_string(), 0),
         }
     }
 
-    async fn post(&self, event: &OutboundEvent) -> Result<Response, EgressError> {
+    async fn post(&self, events: &[Arc<OutboundEvent>]) -> Result<Response, EgressError> {
+        let (media_type, (id, body)) = match events {
+            [event] if !self.is_batched => (
+                "application/cloudevents+json; charset=utf-8",
+                (event.id.clone(), event.body.clone()),
+            ),
+            _ => ("application/cloudevents-batch+json; charset=utf-8", batch(events)),
+        };
         let at_s = now_ms() / 1_000;
         let request = self
             .egress
             .request(Method::POST, &self.url)?
             .timeout(WEBHOOK_RESPONSE_TIMEOUT)
-            .header(header::CONTENT_TYPE, "application/cloudevents+json; charset=utf-8")
-            .header("webhook-id", &event.id)
+            .header(header::CONTENT_TYPE, media_type)
+            .header("webhook-id", &id)
             .header("webhook-timestamp", at_s)
-            .header(
-                "webhook-signature",
-                signatures(&self.keys, &event.id, at_s, &event.body),
-            )
-            .body(event.body.clone());
+            .header("webhook-signature", signatures(&self.keys, &id, at_s, &body))
+            .body(body);
         Ok(request.send().await?)
     }
+}
+
+/// Returns the `webhook-id` and the body of a batch. Two batches have the same ID only if they have the same events.
+fn batch(events: &[Arc<OutboundEvent>]) -> (String, Bytes) {
+    let ids: Vec<&str> = events.iter().map(|event| event.id.as_str()).collect();
+    let id = format!("batch_{}", URL_SAFE_NO_PAD.encode(Sha256::digest(ids.join(","))));
+    let bodies: Vec<&[u8]> = events.iter().map(|event| &event.body[..]).collect();
+    let mut body = vec![b'['];
+    body.extend(bodies.join(&b','));
+    body.push(b']');
+    (id, body.into())
 }
 
 /// Sets `body` on `request` and adds the Standard Webhooks ID, timestamp and signature headers.
@@ -99,6 +120,7 @@ fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValu
         | StatusCode::BAD_GATEWAY
         | StatusCode::SERVICE_UNAVAILABLE
         | StatusCode::GATEWAY_TIMEOUT => DeliveryOutcome::Unavailable(status.to_string(), asked_ms),
+        status if status.is_server_error() => DeliveryOutcome::ServerError(status.to_string()),
         status => DeliveryOutcome::Rejected(status.to_string()),
     }
 }
@@ -134,11 +156,9 @@ mod tests {
             busy,
             DeliveryOutcome::Unavailable("429 Too Many Requests".to_owned(), 120_000)
         );
-        for status in [
-            StatusCode::FOUND,
-            StatusCode::BAD_REQUEST,
-            StatusCode::INTERNAL_SERVER_ERROR,
-        ] {
+        let failed = classify_response(StatusCode::INTERNAL_SERVER_ERROR, None);
+        assert!(matches!(failed, DeliveryOutcome::ServerError(_)));
+        for status in [StatusCode::FOUND, StatusCode::BAD_REQUEST] {
             assert!(
                 matches!(classify_response(status, Some(&later)), DeliveryOutcome::Rejected(_)),
                 "{status}"

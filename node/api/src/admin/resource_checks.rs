@@ -9,7 +9,7 @@ use engine::executor::list_resources;
 use engine::service::reads::load_secrets;
 use engine::service::scope::require_all_queues;
 use policy::resources::{
-    Bot, ChannelAccount, Flow, Integration, LlmProvider, Resource, RetentionRule, Secret, VoiceLine, Webhook,
+    Bot, ChannelAccount, Flow, Integration, LlmProvider, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
@@ -47,7 +47,8 @@ fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem
             require_all_queues(by)?;
         }
         // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.
-        let has_destination = kind == Flow::KIND || DESTINATIONS.iter().any(|(other, _)| *other == kind);
+        let has_destination =
+            [Flow::KIND, Stream::KIND].contains(&kind) || DESTINATIONS.iter().any(|(other, _)| *other == kind);
         if has_destination && change.content.is_some() && !by.has(Permission::EventsRead) {
             return Err(Problem::forbidden(format!(
                 "{} can send conversations to another system, so saving it also requires the `events:read` permission",
@@ -98,6 +99,13 @@ fn check_destinations(state: &AppState, changes: &[ResourceChange]) -> Result<()
             let url = body.pointer(pointer).and_then(Value::as_str).and_then(fixed_url);
             state.egress.check_url(url.unwrap_or_default()).map_err(|error| {
                 Problem::unprocessable("destination_not_allowed", format!("{}: {error}", change.resource))
+            })?;
+        }
+    }
+    for (name, stream) in changed::<Stream>(changes) {
+        for server in stream.into_iter().flat_map(|stream| stream.servers) {
+            state.egress.check_url(&format!("tcp://{server}")).map_err(|error| {
+                Problem::unprocessable("destination_not_allowed", format!("stream `{name}`: {error}"))
             })?;
         }
     }

@@ -9,7 +9,7 @@ use super::{Resource, Secret, id_of};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
-    /// The URL that receives one POST request per event.
+    /// The URL that receives the events in POST requests.
     #[schema(min_length = 1, max_length = 2000, example = "https://crm.example.org/kaiwa")]
     pub url: String,
     /// The names of the signing secrets. Use one normally, and two while rotating the secret.
@@ -20,9 +20,22 @@ pub struct Webhook {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64, example = json!(["conversation.message", "conversation.closed"]))]
     pub types: Vec<String>,
+    /// The maximum number of events per request. If it is set, the body of every request is a JSON array of events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 500)]
+    pub batch_size: Option<u16>,
+    /// The maximum number of concurrent requests. Defaults to 64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 256)]
+    pub concurrency: Option<u16>,
     /// Whether delivery is paused. When delivery resumes, missed events from the last seven days are sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+}
+
+impl Webhook {
+    /// The number of concurrent requests if `concurrency` is not set.
+    pub const DEFAULT_CONCURRENCY: u16 = 64;
 }
 
 impl Resource for Webhook {

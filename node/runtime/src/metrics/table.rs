@@ -160,6 +160,18 @@ pub const METRICS: &[Metric] = &[
         "Age of the oldest undelivered event across the tenant's webhooks.",
     ),
     counter(
+        "kaiwa_stream_attempts_total",
+        "Attempts to publish to NATS or Kafka, by outcome: delivered, rejected, unavailable.",
+    ),
+    expiring_gauge(
+        "kaiwa_stream_lag_seconds",
+        "Age of the oldest unpublished event across the tenant's streams.",
+    ),
+    counter(
+        "kaiwa_events_undelivered_total",
+        "Events that a webhook, stream or channel account gave up on, by reason: expired, dead_lettered.",
+    ),
+    counter(
         "kaiwa_channel_received_total",
         "Inbound channel messages (email, messaging), by outcome: accepted, rejected (the provider redelivers them).",
     ),
@@ -612,6 +624,10 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_egress_refused_total", &[]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "rejected")]),
+    ("kaiwa_stream_attempts_total", &[("outcome", "delivered")]),
+    ("kaiwa_stream_attempts_total", &[("outcome", "unavailable")]),
+    ("kaiwa_events_undelivered_total", &[("reason", "expired")]),
+    ("kaiwa_events_undelivered_total", &[("reason", "dead_lettered")]),
     ("kaiwa_channel_received_total", &[("outcome", "accepted")]),
     ("kaiwa_channel_received_total", &[("outcome", "rejected")]),
     ("kaiwa_channel_sent_total", &[("outcome", "accepted")]),

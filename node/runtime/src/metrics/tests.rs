@@ -75,6 +75,9 @@ fn report_everything() {
     egress_refused();
     webhook_attempt("delivered");
     webhook_lag_seconds("t", Duration::from_secs(5));
+    stream_attempt("delivered");
+    stream_lag_seconds("t", Duration::from_secs(5));
+    events_undelivered("expired", 1);
     file_scanned("clean");
     file_store_call("put", true);
     archive_store_request("put", "ok");

@@ -45,6 +45,10 @@ async fn saving_a_destination_requires_access_to_the_feed() {
     let url = "https://crm.example.org/kaiwa";
     for (kind, body) in [
         ("webhook", json!({"url": url, "secrets": ["key"]})),
+        (
+            "stream",
+            json!({"broker": "nats", "servers": ["nats.example.org:4222"], "topic": "kaiwa"}),
+        ),
         ("llm_provider", json!({"url": url, "model": "m"})),
     ] {
         let resource = path(&format!("resources/{kind}/crm"));

@@ -61,7 +61,7 @@ async function widgetPreview(name) {
   return preview(draw, quiet(t("Put this tag on your pages:")), widgetTag(address, name), mayBeTried ? widgetTrial(address, name) : "");
 }
 
-// ---- what sends: `webhooks` and `channels`
+// ---- what sends: `webhooks`, `streams` and `channels`
 
 const EVENTS_AT_ONCE = 200;
 const isTrouble = ({ state }) => ["failing", "stopped", "dead_lettered", "no_agents"].includes(state) && "late";
@@ -139,6 +139,14 @@ export const KINDS = {
   disposition: { title: t("Dispositions") },
   customer_field: { title: t("Customer fields"), doc: "administrators/contacts.md" },
   webhook: { title: t("Webhooks"), doc: "developers/webhooks.md", naming: { secrets: "secret" }, columns: stateColumn("webhooks"), beside: sending("webhooks") },
+  stream: {
+    title: t("Streams"),
+    doc: "developers/streams.md",
+    first: ["broker", "servers", "topic", "types"],
+    naming: { secret: "secret", client_key: "secret" },
+    columns: stateColumn("streams"),
+    beside: sending("streams"),
+  },
   integration: { title: t("Integrations"), doc: "administrators/integrations.md" },
   secret: { title: t("Secrets"), doc: "developers/webhooks.md", isSecret: true, fresh: () => ({ value: `whsec_${btoa(String.fromCharCode(...randomBytes(32)))}` }) },
   blocklist: { title: t("Block list"), doc: "administrators/abuse.md", first: ["contact", "email", "phone", "network", "reason"] },

@@ -1,0 +1,100 @@
+//! The sink that runs a tenant's webhooks.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use engine::actors::sink::{PerTenant, Sink, Subscription};
+use engine::feed::wants;
+use policy::resources::{Resource, Secret, Webhook};
+use runtime::egress::Egress;
+use runtime::limits::{WEBHOOK_CONCURRENCY, WEBHOOK_TENANT_REQUESTS_MAX};
+use runtime::metrics;
+use tokio::sync::Semaphore;
+
+use crate::pages::FeedCache;
+use crate::progress::DeliveryLimits;
+use crate::sending::WebhookEndpoint;
+use crate::{DeliveryOutcome, Destination, OutboundEvent, deliver};
+
+/// The event consumer that delivers a tenant's events to its webhooks. It reads the event feed directly instead of
+/// going through conversation actors, because some events belong to no conversation.
+pub struct WebhookSink {
+    /// The client that sends the requests.
+    pub egress: Egress,
+    /// Each tenant's cache of recent events, which is shared with outbound messaging channels.
+    pub pages: Arc<PerTenant<FeedCache>>,
+    /// Each tenant's budget of concurrent requests.
+    pub requests: PerTenant<Semaphore>,
+}
+
+#[async_trait]
+impl Sink for WebhookSink {
+    fn kind(&self) -> &'static str {
+        Webhook::KIND
+    }
+
+    fn depends_on(&self) -> &'static [&'static str] {
+        &[Secret::KIND]
+    }
+
+    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
+        let tenant = subscription.tenant;
+        let pages = self
+            .pages
+            .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
+        let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
+        let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
+            return Ok(());
+        };
+        let mut secrets = Vec::new();
+        for name in &webhook.secrets {
+            secrets.extend(pages.resource::<Secret>(name)?);
+        }
+        let endpoint = WebhookDestination {
+            receiver: WebhookEndpoint::new(&self.egress, &webhook, &secrets)?,
+            limits: DeliveryLimits {
+                concurrency: webhook.concurrency.unwrap_or(Webhook::DEFAULT_CONCURRENCY).into(),
+                batch_size: webhook.batch_size.unwrap_or(1).into(),
+            },
+            requests: self
+                .requests
+                .get_or_create(tenant, || Semaphore::new(WEBHOOK_TENANT_REQUESTS_MAX)),
+            types: webhook.types,
+        };
+        deliver(subscription, &pages, &endpoint).await
+    }
+}
+
+struct WebhookDestination {
+    receiver: WebhookEndpoint,
+    limits: DeliveryLimits,
+    requests: Arc<Semaphore>,
+    types: Vec<String>,
+}
+
+#[async_trait]
+impl Destination for WebhookDestination {
+    fn wants(&self, event: &OutboundEvent) -> bool {
+        wants(&self.types, &event.kind)
+    }
+
+    fn limits(&self) -> DeliveryLimits {
+        let mut limits = self.limits;
+        if self.requests.available_permits() == 0 {
+            limits.concurrency = limits.concurrency.min(WEBHOOK_CONCURRENCY);
+        }
+        limits
+    }
+
+    async fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> DeliveryOutcome {
+        self.send_batch(&[event]).await
+    }
+
+    async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
+        // A request never waits for a permit, because its events could be erased meanwhile.
+        let _permit = self.requests.try_acquire();
+        let outcome = self.receiver.send(events).await;
+        metrics::webhook_attempt(outcome.label());
+        outcome
+    }
+}

@@ -369,7 +369,7 @@ async fn erased_data_is_removed_from_every_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_rows_of_a_deleted_tenant_are_removed() {
+async fn the_rows_and_the_index_of_a_deleted_tenant_are_removed() {
     let mut nodes = Nodes::with_tenant(1, &file("\"support\"")).await;
     let (hana, start) = (
         token("ours", Role::Customer, "hana"),
@@ -385,8 +385,18 @@ async fn the_rows_of_a_deleted_tenant_are_removed() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 
+    let index = nodes.dir().join("node-1").join("search").join(TENANT.to_string());
+    until("the index exists", || {
+        index.exists().then_some(()).ok_or_else(String::new)
+    })
+    .await;
+
     let path = format!("/v1/admin/tenants/{TENANT}?confirm=ours");
     nodes.cluster.admin(1, Method::DELETE, &path, None).await.unwrap();
+    until("the index is removed", || {
+        (!index.exists()).then_some(()).ok_or_else(String::new)
+    })
+    .await;
     until("the rows are removed", || {
         let log = fs::read_to_string(nodes.dir().join("node-1.log")).unwrap();
         log.contains("removed a deleted tenant's rows").then_some(()).ok_or(log)

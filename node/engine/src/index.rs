@@ -8,6 +8,7 @@ mod answer;
 mod batch;
 mod documents;
 mod filter;
+mod gaps;
 mod hits;
 mod indexer;
 mod pending;

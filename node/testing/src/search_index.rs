@@ -12,8 +12,12 @@ use super::InMemoryBackend;
 
 impl InMemoryBackend {
     /// Returns the indexer, which is created on first use.
-    pub(crate) fn indexer(&self) -> Arc<Indexer> {
-        Arc::clone(self.indexer.lock().get_or_insert_with(|| Arc::new(Indexer::in_memory())))
+    pub fn indexer(&self) -> Arc<Indexer> {
+        Arc::clone(
+            self.indexer
+                .lock()
+                .get_or_insert_with(|| Arc::new(Indexer::in_memory())),
+        )
     }
 
     /// Replaces the indexer, for example with one that resumes an existing index as after a restart.

@@ -38,6 +38,7 @@
 //! This crate does not guarantee exactly-once delivery or ordering across subjects. The `engine` crate defines the
 //! events, and the `channels` crate receives inbound webhooks from messaging providers.
 
+mod concurrency;
 mod feature;
 pub mod pages;
 pub mod progress;

@@ -1,6 +1,7 @@
 //! The sink that runs a tenant's webhooks.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
@@ -11,6 +12,7 @@ use runtime::limits::{WEBHOOK_CONCURRENCY, WEBHOOK_TENANT_REQUESTS_MAX};
 use runtime::metrics;
 use tokio::sync::Semaphore;
 
+use crate::concurrency::Concurrency;
 use crate::pages::FeedCache;
 use crate::progress::DeliveryLimits;
 use crate::sending::WebhookEndpoint;
@@ -52,10 +54,8 @@ impl Sink for WebhookSink {
         }
         let endpoint = WebhookDestination {
             receiver: WebhookEndpoint::new(&self.egress, &webhook, &secrets)?,
-            limits: DeliveryLimits {
-                concurrency: webhook.concurrency.unwrap_or(Webhook::DEFAULT_CONCURRENCY).into(),
-                batch_size: webhook.batch_size.unwrap_or(1).into(),
-            },
+            concurrency: Concurrency::new(webhook.concurrency),
+            batch_size: webhook.batch_size.unwrap_or(1).into(),
             requests: self
                 .requests
                 .get_or_create(tenant, || Semaphore::new(WEBHOOK_TENANT_REQUESTS_MAX)),
@@ -67,7 +67,8 @@ impl Sink for WebhookSink {
 
 struct WebhookDestination {
     receiver: WebhookEndpoint,
-    limits: DeliveryLimits,
+    concurrency: Concurrency,
+    batch_size: usize,
     requests: Arc<Semaphore>,
     types: Vec<String>,
 }
@@ -79,7 +80,10 @@ impl Destination for WebhookDestination {
     }
 
     fn limits(&self) -> DeliveryLimits {
-        let mut limits = self.limits;
+        let mut limits = DeliveryLimits {
+            concurrency: self.concurrency.limit(),
+            batch_size: self.batch_size,
+        };
         if self.requests.available_permits() == 0 {
             limits.concurrency = limits.concurrency.min(WEBHOOK_CONCURRENCY);
         }
@@ -93,7 +97,9 @@ impl Destination for WebhookDestination {
     async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
         // A request never waits for a permit, because its events could be erased meanwhile.
         let _permit = self.requests.try_acquire();
+        let started = Instant::now();
         let outcome = self.receiver.send(events).await;
+        self.concurrency.record(&outcome, started.elapsed());
         metrics::webhook_attempt(outcome.label());
         outcome
     }

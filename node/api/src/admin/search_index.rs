@@ -37,7 +37,8 @@ pub struct SearchIndexStatus {
     pub lag_events: u64,
     /// The age of the oldest change that is overdue for indexing, in milliseconds.
     pub lag_ms: u64,
-    /// The estimated progress of the running rebuild, in percent. `null` if the index is complete.
+    /// The estimated progress of the running rebuild, in percent. `null` if there is none, or if it only
+    /// retries data that it could not read.
     pub rebuild_percent: Option<u8>,
     /// The reason why the index cannot be updated, or `null`. The node keeps trying.
     pub error: Option<String>,

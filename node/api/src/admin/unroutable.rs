@@ -115,7 +115,7 @@ async fn waiting(state: &AppState, tenant: TenantId) -> Result<Vec<ConversationV
                 limit: PAGE_MAX,
             };
             let page = state.query(tenant, question).await?;
-            let full = page.len() == PAGE_MAX;
+            let full = query::is_full(&page, PAGE_MAX);
             (after, seen) = (page.last().map(|view| view.conversation), seen + page.len());
             waiting.extend(page);
             if !full {

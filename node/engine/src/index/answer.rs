@@ -111,7 +111,10 @@ impl Indexer {
     ) -> Result<FoundConversations, EngineError> {
         let shared = Arc::clone(&request);
         let prepared = source.read(tenant, move |replica| {
-            Ok((replica.with_tenant(Tenant::feed)?.1, filter::conversations(replica, &shared)?))
+            Ok((
+                replica.with_tenant(Tenant::feed)?.1,
+                filter::conversations(replica, &shared)?,
+            ))
         });
         let (feed, filter) = prepared.await?;
         let paging = (request.cursor.clone(), request.limit);
@@ -202,7 +205,9 @@ impl Indexer {
         let lag = source.read(tenant, move |replica| {
             let (_, last) = replica.with_tenant(Tenant::feed)?;
             let oldest = replica.stored_events(position, last, 1)?;
-            let age_ms = oldest.first().map_or(0, |event| clock::now_ms().saturating_sub(event.at_ms));
+            let age_ms = oldest
+                .first()
+                .map_or(0, |event| clock::now_ms().saturating_sub(event.at_ms));
             Ok((last.saturating_sub(position), age_ms))
         });
         let (lag_events, lag_ms) = lag.await?;
@@ -211,7 +216,10 @@ impl Indexer {
             documents = count_documents(index, tenant).await;
             *state.documents.lock() = documents;
         }
-        let is_closed = self.index().is_none().then(|| "the search index is not open".to_owned());
+        let is_closed = self
+            .index()
+            .is_none()
+            .then(|| "the search index is not open".to_owned());
         Ok(IndexReport {
             node: source.node(),
             shared: self.is_shared(),

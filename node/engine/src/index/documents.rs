@@ -12,8 +12,9 @@ use search::{Change, ContactDocument, ConversationDocument};
 use text::phone::written_forms;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::gaps::Gaps;
+use crate::query::Replica;
 use crate::query::customers::Profile;
-use crate::query::{self, Replica};
 
 /// The name of the document property that holds a conversation's disposition code.
 pub(super) const DISPOSITION: &str = "disposition";
@@ -85,8 +86,20 @@ fn involved(view: &ConversationView) -> Vec<AgentId> {
 /// Returns a hash of everything in a conversation's document that a query without text can depend on, except for the
 /// time of the last change.
 pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
-    let routed = (view.phase, view.agent, involved(view), view.queue, view.priority);
-    let described = (&view.customer, &view.features.tags, &*view.attributes, &view.disposition);
+    let routed = (
+        view.phase,
+        view.agent,
+        involved(view),
+        view.queue,
+        view.priority,
+        &view.channel,
+    );
+    let described = (
+        &view.customer,
+        &view.features.tags,
+        &*view.attributes,
+        &view.disposition,
+    );
     xxh3_64(&codec::encode(&(routed, described)))
 }
 
@@ -106,7 +119,9 @@ pub(super) fn conversation(
     replica.visit_transcript(view.conversation, |page| {
         last = last_assignee(page).or(last);
         updated_at_ms = updated_at_ms.max(page.last().map_or(0, |entry| entry.at_ms));
-        document.text.extend(page.iter().filter_map(entry_text).map(str::to_owned));
+        document
+            .text
+            .extend(page.iter().filter_map(entry_text).map(str::to_owned));
     })?;
     let is_closed = view.phase == Phase::Closed;
     document.status = view.phase;
@@ -129,8 +144,9 @@ pub(super) fn conversation(
     Ok(document)
 }
 
-/// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it.
-pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Change>, EngineError> {
+/// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it. Its
+/// conversations in `skipped` are not read, so it is not listed in their queues.
+pub(super) fn contact(replica: &Replica<'_>, profile: &Profile, skipped: &Gaps) -> Result<Vec<Change>, EngineError> {
     let customers: Vec<CustomerId> = profile.others.iter().chain([&profile.customer]).cloned().collect();
     let mut document = ContactDocument::new(replica.contact_key(&profile.customer), profile.customer.clone());
     document.aliases.clone_from(&profile.others);
@@ -139,11 +155,12 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Ch
     for (_, address) in profile.addresses.keys() {
         add_value(&mut document.text, address);
     }
-    let history = replica.query(query::ContactHistory {
-        customers,
-        before: None,
-        limit: CONTACT_HISTORY_MAX,
-    })?;
+    let mut history = Vec::new();
+    for id in replica.latest_conversations(&customers, CONTACT_HISTORY_MAX)? {
+        if !skipped.contains(id) {
+            history.extend(replica.conversation(id)?);
+        }
+    }
     let queues = history.iter().flat_map(|view| [view.queue, view.entered]).flatten();
     document.queues = queues.collect::<BTreeSet<_>>().into_iter().collect();
     let mentioned = history.iter().flat_map(|view| view.features.mentioned.iter().copied());

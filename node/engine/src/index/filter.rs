@@ -122,7 +122,11 @@ pub(super) fn conversations(replica: &Replica<'_>, request: &Search) -> Result<F
 pub(super) fn contacts(request: &SearchContacts) -> Filter {
     let visible = request.scope.iter().map(|scope| {
         let served = any(scope.customers.iter().cloned(), Filter::Customer);
-        Filter::Or(vec![served, in_queues(&scope.queues), any(scope.agent, Filter::Involved)])
+        Filter::Or(vec![
+            served,
+            in_queues(&scope.queues),
+            any(scope.agent, Filter::Involved),
+        ])
     });
     Filter::And(visible.chain(request.fields.iter().map(field)).collect())
 }

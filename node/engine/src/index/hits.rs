@@ -47,7 +47,11 @@ fn excerpt(query: &TextQuery, entry: &Entry) -> Option<(usize, Excerpt)> {
         _ => {
             let best = excerpts(query, whole).into_iter().next()?;
             let ranges = best.utf16_highlights().into_iter();
-            (best.clauses, best.text, ranges.map(|range| (range.start, range.end)).collect())
+            (
+                best.clauses,
+                best.text,
+                ranges.map(|range| (range.start, range.end)).collect(),
+            )
         }
     };
     let excerpt = Excerpt {

@@ -83,7 +83,11 @@ impl Indexer {
 
     pub(super) fn tenant(&self, tenant: TenantId) -> Arc<TenantIndex> {
         let mut tenants = self.tenants.lock();
-        Arc::clone(tenants.entry(tenant).or_insert_with(|| Arc::new(TenantIndex::new(tenant))))
+        Arc::clone(
+            tenants
+                .entry(tenant)
+                .or_insert_with(|| Arc::new(TenantIndex::new(tenant))),
+        )
     }
 
     /// Updates the indexes that are due, and then waits until there may be more to do. `tenants` holds every tenant
@@ -95,16 +99,23 @@ impl Indexer {
             for (tenant, (feed, keys)) in &tenants {
                 let state = self.tenant(*tenant);
                 next = next.min(state.poll(source, index, (*feed, keys)).await);
-                let has_erased = state.must_purge.swap(false, Ordering::Relaxed);
-                self.must_purge.fetch_or(has_erased, Ordering::Relaxed);
+                self.collect_erasures(&state);
             }
         }
         // A timeout means that the next step is due.
         let _ = timeout(next.saturating_duration_since(Instant::now()), self.wake.notified()).await;
     }
 
-    /// Removes erased data from the index's files, if any was deleted since the last call.
-    pub(crate) async fn purge(&self) -> Result<(), SearchError> {
+    fn collect_erasures(&self, state: &TenantIndex) {
+        let has_erased = state.must_purge.swap(false, Ordering::Relaxed);
+        self.must_purge.fetch_or(has_erased, Ordering::Relaxed);
+    }
+
+    /// Removes erased data from the index's files, if any was deleted since the last successful call.
+    ///
+    /// # Errors
+    /// Returns an error if the engine is unavailable.
+    pub async fn purge(&self) -> Result<(), SearchError> {
         match self.index() {
             Some(index) if self.must_purge.swap(false, Ordering::Relaxed) => {
                 let purged = index.purge().await;
@@ -124,7 +135,9 @@ impl Indexer {
         if self.is_inline
             && let Some(index) = self.index()
         {
-            self.tenant(tenant).catch_up(source, index, wanted).await;
+            let state = self.tenant(tenant);
+            state.catch_up(source, index, wanted).await;
+            self.collect_erasures(&state);
         }
         let covered = async {
             loop {

@@ -76,7 +76,9 @@ impl DirtyConversation {
         match self.difference {
             Difference::Final => true,
             Difference::Metadata => now >= self.first_seen + delay(2_000, 10),
-            Difference::Text => now >= self.last_seen + delay(10_000, 10) || now >= self.first_seen + delay(30_000, 100),
+            Difference::Text => {
+                now >= self.last_seen + delay(10_000, 10) || now >= self.first_seen + delay(30_000, 100)
+            }
         }
     }
 
@@ -149,7 +151,9 @@ impl Pending {
             None => dirty.is_wanted(wanted) || dirty.is_due(now),
         };
         let due = self.conversations.iter().filter(|(_, dirty)| is_due(dirty));
-        let mut due: Vec<_> = due.map(|(id, dirty)| (!dirty.is_wanted(wanted), dirty.first, *id)).collect();
+        let mut due: Vec<_> = due
+            .map(|(id, dirty)| (!dirty.is_wanted(wanted), dirty.first, *id))
+            .collect();
         due.sort_unstable();
         due.into_iter().map(|(.., id)| id).collect()
     }
@@ -157,16 +161,24 @@ impl Pending {
     /// Returns the contacts to index now, with the oldest changes first.
     pub(super) fn due_contacts(&self, now: Instant) -> Vec<CustomerId> {
         let all = self.contacts.iter();
-        let mut due: Vec<_> = all.filter(|(_, dirty)| dirty.retry_at.is_none_or(|at| now >= at)).collect();
+        let mut due: Vec<_> = all
+            .filter(|(_, dirty)| dirty.retry_at.is_none_or(|at| now >= at))
+            .collect();
         due.sort_unstable_by_key(|(_, dirty)| dirty.first);
         due.into_iter().map(|(customer, _)| customer.clone()).collect()
     }
 
     /// Returns the feed position before the first selected change.
-    fn before(&self, conversation: impl Fn(&DirtyConversation) -> bool, contact: impl Fn(&DirtyContact) -> bool) -> u64 {
+    fn before(
+        &self,
+        conversation: impl Fn(&DirtyConversation) -> bool,
+        contact: impl Fn(&DirtyContact) -> bool,
+    ) -> u64 {
         let conversations = self.conversations.values().filter(|dirty| conversation(dirty));
         let contacts = self.contacts.values().filter(|dirty| contact(dirty));
-        let firsts = conversations.map(|dirty| dirty.first).chain(contacts.map(|dirty| dirty.first));
+        let firsts = conversations
+            .map(|dirty| dirty.first)
+            .chain(contacts.map(|dirty| dirty.first));
         firsts.min().map_or(self.read, |first| first - 1)
     }
 

@@ -11,9 +11,6 @@ use search::Change;
 use super::batch::Batch;
 use crate::query::{Replica, dated_from};
 
-/// The number of IDs that are read at a time.
-const PAGE: usize = 64;
-
 /// The expiries that were applied to the index. After a restart, all are applied again.
 #[derive(Default)]
 pub(super) struct Retention {
@@ -57,18 +54,12 @@ impl Retention {
 
 /// Returns the conversations whose IDs have this timestamp.
 fn started_at(replica: &Replica<'_>, at_ms: Millis) -> Result<Vec<ConversationId>, EngineError> {
-    let mut after = dated_from(at_ms).0.checked_sub(1).map(ConversationId);
+    let after = dated_from(at_ms).0.checked_sub(1).map(ConversationId);
     let until = dated_from(at_ms + 1);
     let mut all: Vec<ConversationId> = replica.with_tenant(|tenant| {
         let ids = tenant.conversations(after).map(|view| view.conversation);
         ids.take_while(|id| *id < until).collect()
     })?;
-    loop {
-        let page = replica.closed_ids(after, PAGE)?;
-        all.extend(page.iter().copied().filter(|id| *id < until));
-        match page.last() {
-            Some(last) if *last < until => after = Some(*last),
-            _ => return Ok(all),
-        }
-    }
+    all.extend(replica.closed_ids_in((dated_from(at_ms), until), usize::MAX)?);
+    Ok(all)
 }

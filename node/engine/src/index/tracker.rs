@@ -8,7 +8,6 @@ use routing::event::Phase;
 use routing::feed::FeedItem;
 use routing::ids::{ConversationId, CustomerId};
 use routing::keys::{CustomerNumber, Keys};
-use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::metrics;
 use search::{Change, Position};
@@ -16,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::documents;
+use super::gaps::Gaps;
 use super::pending::{Coverage, Difference, Pending};
-use super::rebuild::Rebuild;
+use super::rebuild::{Advance, Rebuild};
 use super::retention::Retention;
 use crate::query::{self, Replica};
 
@@ -29,6 +29,8 @@ const FEED_PAGES_MAX: usize = 64;
 const PENDING_MAX: usize = 200_000;
 /// The delay before data that could not be read is tried again, for example while the archive is unavailable.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A read that times out delays all queries, so its retry waits for this multiple of the step's duration.
+const RETRY_FACTOR: u32 = 6;
 
 /// Hashes of what the index holds about an open conversation.
 struct Indexed {
@@ -55,6 +57,8 @@ pub(super) enum Prepared {
     Expired,
     /// The feed ends before the position: the replica is catching up, or the cluster was restored from a backup.
     Ahead,
+    /// The keys have changed since the [`Replica`] was created. The call must be repeated with a new one.
+    OutdatedKeys,
 }
 
 /// A batch, and the state of the index once it is written.
@@ -86,6 +90,7 @@ pub(super) struct Progress {
 pub(super) struct Tracker {
     /// The end of the feed at the last step.
     seen: u64,
+    step_started: Instant,
     pending: Pending,
     indexed: HashMap<ConversationId, Indexed>,
     /// The erased contacts among the events that the current step has read.
@@ -103,6 +108,7 @@ impl Tracker {
     fn new(seen: u64, read: u64, rebuild: Option<Rebuild>) -> Self {
         Self {
             seen,
+            step_started: Instant::now(),
             pending: Pending {
                 read,
                 ..Pending::default()
@@ -140,12 +146,20 @@ impl Tracker {
 
     /// Reads new feed events, and builds the documents that are due or that `wanted` requires.
     pub(super) fn prepare(&mut self, replica: &Replica<'_>, wanted: Coverage) -> Result<Prepared, EngineError> {
-        let (first, last) = replica.with_tenant(Tenant::feed)?;
+        // With keys from before an erasure or redaction, its event would index the old text again, and for good.
+        let ((first, last), has_current_keys) = replica.with_tenant(|tenant| {
+            let keys: &Keys = tenant.keys();
+            (tenant.feed(), std::ptr::eq(keys, replica.keys()))
+        })?;
+        if !has_current_keys {
+            return Ok(Prepared::OutdatedKeys);
+        }
         if self.seen > last {
             return Ok(Prepared::Ahead);
         }
         self.seen = last;
         let (now, read_before) = (Instant::now(), self.pending.read);
+        self.step_started = now;
         if read_before + 1 < first || !self.read_feed(replica, last, now)? {
             return Ok(Prepared::Expired);
         }
@@ -158,7 +172,6 @@ impl Tracker {
         has_more |= batch.next_turn();
         self.continue_rebuild(replica, now, &mut batch);
         has_more |= batch.is_full();
-        // Last, because the documents above may have been read with keys from before the erasure.
         for number in self.erased_contacts.drain(..) {
             batch.erases = true;
             batch.push(Change::DeleteContact(number));
@@ -190,15 +203,18 @@ impl Tracker {
 
     fn progress(&mut self, now: Instant) -> Progress {
         let pending = &self.pending;
-        let lacks_conversations = pending.conversations.values().any(|dirty| dirty.retry_at.is_some());
-        let lacks_contacts = pending.contacts.values().any(|dirty| dirty.retry_at.is_some());
+        let rebuild = self.rebuild.as_ref();
+        let lacks_conversations = rebuild.is_some_and(Rebuild::has_skipped_conversations)
+            || pending.conversations.values().any(|dirty| dirty.retry_at.is_some());
+        let lacks_contacts = rebuild.is_some_and(Rebuild::has_partial_contacts)
+            || pending.contacts.values().any(|dirty| dirty.retry_at.is_some());
         if !lacks_conversations && !lacks_contacts && self.rebuild_retry_at.or(self.retention_retry_at).is_none() {
             self.error = None;
         }
         Progress {
             covered: pending.coverage(),
             on_schedule: pending.on_schedule(now),
-            rebuild_percent: self.rebuild.as_ref().map(Rebuild::percent),
+            rebuild_percent: self.rebuild.as_ref().and_then(Rebuild::percent),
             lacks_conversations,
             lacks_contacts,
             error: self.error.clone(),
@@ -211,7 +227,7 @@ impl Tracker {
         if self.error.replace(error.to_string()).is_none() {
             tracing::warn!(%error, "failed to read data for the search index; will retry");
         }
-        Instant::now() + RETRY_DELAY
+        Instant::now() + RETRY_DELAY.max(self.step_started.elapsed() * RETRY_FACTOR)
     }
 
     /// Marks what the events up to `last` have changed. Returns `false` if an event is missing.
@@ -273,6 +289,11 @@ impl Tracker {
                 let retry_at = self.failed(&error);
                 if let Some(dirty) = self.pending.conversations.get_mut(&id) {
                     dirty.retry_at = Some(retry_at);
+                    // Redacted text must leave the index even if the rest cannot be read.
+                    if std::mem::take(&mut dirty.erases) {
+                        batch.erases = true;
+                        batch.push(Change::DeleteConversation(id));
+                    }
                 }
             }
             if batch.is_full() {
@@ -322,13 +343,15 @@ impl Tracker {
                         changes.into_iter().for_each(|change| batch.push(change));
                     }
                     Err(error) => {
-                        // The others would probably fail too, each after a timeout. This one is retried after them.
                         let retry_at = self.failed(&error);
-                        self.contacts_retry_at = Some(retry_at);
                         if let Some(dirty) = self.pending.contacts.get_mut(&customer) {
                             dirty.retry_at = Some(retry_at + RETRY_DELAY);
                         }
-                        break;
+                        // The others would probably fail too, each after a timeout. This one is retried after them.
+                        if !is_corrupt(&error) {
+                            self.contacts_retry_at = Some(retry_at);
+                            break;
+                        }
                     }
                 }
                 if batch.is_full() {
@@ -351,13 +374,14 @@ impl Tracker {
         let start = batch.changes.len();
         while let Some(rebuild) = &mut self.rebuild {
             match rebuild.advance(replica, batch) {
-                Ok(true) => self.rebuild = None,
-                Ok(false) if batch.is_full() => break,
-                Ok(false) => {}
-                Err(error) => {
-                    self.rebuild_retry_at = Some(self.failed(&error));
-                    break;
-                }
+                Ok(Advance::Done) => self.rebuild = None,
+                Ok(Advance::More) => {}
+                Ok(Advance::Skipped(error)) if is_corrupt(&error) => _ = self.failed(&error),
+                // The whole archive may be down, so the next segment waits too.
+                Ok(Advance::Skipped(error)) | Err(error) => self.rebuild_retry_at = Some(self.failed(&error)),
+            }
+            if self.rebuild_retry_at.is_some() || batch.is_full() {
+                break;
             }
         }
         for change in &batch.changes[start..] {
@@ -368,9 +392,14 @@ impl Tracker {
     }
 }
 
+/// Returns whether an error concerns only one segment.
+fn is_corrupt(error: &EngineError) -> bool {
+    matches!(error, EngineError::ArchiveCorrupt(_))
+}
+
 fn contact_changes(replica: &Replica<'_>, customer: &CustomerId) -> Result<Vec<Change>, EngineError> {
     match replica.query(query::Contact(customer.clone()))? {
-        Some(profile) => documents::contact(replica, &profile),
+        Some(profile) => documents::contact(replica, &profile, &Gaps::default()),
         None => Ok(Vec::new()),
     }
 }

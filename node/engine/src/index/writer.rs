@@ -157,11 +157,16 @@ impl TenantIndex {
             error,
             StepError::Replica(EngineError::NoLeader | EngineError::UnknownTenant | EngineError::Stopping)
         ) {
-            metrics::index_error(if matches!(error, StepError::Index(_)) { "write" } else { "read" });
+            metrics::index_error(if matches!(error, StepError::Index(_)) {
+                "write"
+            } else {
+                "read"
+            });
             if self.status.borrow().failure.is_none() {
                 tracing::warn!(tenant = %self.tenant, %error, "failed to update the search index; will retry");
             }
-            self.status.send_modify(|status| status.failure = Some(error.to_string()));
+            self.status
+                .send_modify(|status| status.failure = Some(error.to_string()));
         }
         if matches!(error, StepError::Index(SearchError::Missing)) {
             self.must_rebuild.store(true, Ordering::Relaxed);
@@ -177,7 +182,9 @@ impl TenantIndex {
     ) -> Result<bool, StepError> {
         let must_reopen = self.must_reopen.swap(false, Ordering::Relaxed);
         let mut tracker = match writer.tracker.take().filter(|_| !must_reopen) {
-            _ if self.must_rebuild.load(Ordering::Relaxed) => self.clear(source, index, "it was requested or lost").await?,
+            _ if self.must_rebuild.load(Ordering::Relaxed) => {
+                self.clear(source, index, "it was requested or lost").await?
+            }
             Some(tracker) => tracker,
             None => {
                 // A replica that has just opened is behind the index until it has replayed its log.
@@ -188,13 +195,17 @@ impl TenantIndex {
                 }
             }
         };
-        let wanted = writer.flush.as_ref().map_or_else(Coverage::default, |flush| flush.wanted);
+        let wanted = writer
+            .flush
+            .as_ref()
+            .map_or_else(Coverage::default, |flush| flush.wanted);
         let mut has_caught_up = false;
         let step = loop {
             let prepared;
             (tracker, prepared) = prepare(source, self.tenant, tracker, wanted).await?;
             match prepared {
                 Prepared::Step(step) => break step,
+                Prepared::OutdatedKeys => {}
                 Prepared::Ahead if !has_caught_up => {
                     source.catch_up(self.tenant).await?;
                     has_caught_up = true;
@@ -223,7 +234,9 @@ impl TenantIndex {
         index.clear(self.tenant).await?;
         self.must_rebuild.store(false, Ordering::Relaxed);
         *self.documents.lock() = None;
-        let (_, last) = source.read(self.tenant, |replica| replica.with_tenant(Tenant::feed)).await?;
+        let (_, last) = source
+            .read(self.tenant, |replica| replica.with_tenant(Tenant::feed))
+            .await?;
         Ok(Tracker::rebuilding(last))
     }
 
@@ -247,7 +260,8 @@ impl TenantIndex {
         }
         self.must_purge.fetch_or(batch.erases, Ordering::Relaxed);
         if has_finished_rebuild {
-            tracing::info!(tenant = %self.tenant, "the search index is complete");
+            let incomplete = progress.lacks_conversations || progress.lacks_contacts;
+            tracing::info!(tenant = %self.tenant, incomplete, "rebuilt the search index");
         }
         if let Some(flush) = &mut writer.flush {
             flush.has_written |= has_changes;
@@ -258,7 +272,9 @@ impl TenantIndex {
             writer.next_flush = Some(Instant::now() + pause);
         }
         // A flush that cannot finish is given up. The queries that still wait ask for another one.
-        writer.flush.take_if(|flush| !has_more && flush.started.elapsed() > INTERVAL);
+        writer
+            .flush
+            .take_if(|flush| !has_more && flush.started.elapsed() > INTERVAL);
         self.status.send_replace(Status {
             progress,
             is_valid: true,

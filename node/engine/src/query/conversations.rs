@@ -1,7 +1,7 @@
 //! Queries for conversations and their transcripts.
 
 use protocol::limits::PAGE_MAX;
-use routing::event::{ConversationView, Entry, Phase};
+use routing::event::{ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, Seq};
 use routing::keys::{KeyPath, Seed};
 use runtime::error::EngineError;
@@ -73,9 +73,13 @@ impl Conversations {
                 }
                 ConversationFilter::Agent(agent) => views(&mut tenant.conversations_of_agent(*agent)),
                 ConversationFilter::Queue(queue) => {
-                    let waits = |view: &ConversationView| matches!(view.phase, Phase::Waiting | Phase::Offered);
-                    let in_queue = |view: &ConversationView| view.queue == Some(*queue) && waits(view);
-                    page_of(tenant.conversations(after).filter(in_queue), limit)
+                    let mut ids: Vec<ConversationId> = tenant.conversations_in_queue(*queue).filter(later).collect();
+                    if ids.len() > limit {
+                        ids.select_nth_unstable(limit);
+                        ids.truncate(limit);
+                    }
+                    ids.sort_unstable();
+                    views(&mut ids.into_iter())
                 }
             }
         })

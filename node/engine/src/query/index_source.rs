@@ -1,5 +1,6 @@
 //! The reads from which the search index is built.
 
+use routing::archive::ObjectKind;
 use routing::event::Entry;
 use routing::feed::FeedItem;
 use routing::ids::{ConversationId, CustomerId, Millis};
@@ -11,7 +12,7 @@ use super::conversations::Entries;
 use super::customers::Profile;
 use super::page::is_full;
 use super::replica::{Replica, internal};
-use crate::store::tables::{FEED, FeedData, FeedRow, feed_key, read_plain};
+use crate::store::tables::{CLOSED, FEED, FeedData, FeedRow, feed_key, read_plain};
 
 /// A feed event as it is stored, without the data that it refers to.
 pub(crate) struct StoredEvent {
@@ -86,6 +87,26 @@ impl Replica<'_> {
         let contacts = self.contacts();
         let page = contacts.list_after(after, limit).map_err(internal)?.into_iter();
         Ok(page.map(|one| (contacts.number(&one.customer), one)).collect())
+    }
+
+    /// Returns the latest conversations of these customer IDs, including erased ones.
+    pub(crate) fn latest_conversations(
+        &self,
+        customers: &[CustomerId],
+        limit: usize,
+    ) -> Result<Vec<ConversationId>, EngineError> {
+        self.contacts().history(customers, None, limit).map_err(internal)
+    }
+
+    /// Returns a lower bound of the IDs of stored conversations, or `None` if there are none. It reads no segment.
+    pub(crate) fn lowest_closed_id(&self) -> Result<Option<ConversationId>, EngineError> {
+        let local = self.local_ids(CLOSED, (ConversationId(0), ConversationId(u128::MAX)), 1)?;
+        let catalog = self.catalog()?;
+        let archived = catalog.iter().filter_map(|object| match object.kind {
+            ObjectKind::Conversations { first, .. } => Some(first),
+            _ => None,
+        });
+        Ok(archived.chain(local).min())
     }
 
     /// Returns the key of a contact's document in the search index.

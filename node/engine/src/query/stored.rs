@@ -100,7 +100,7 @@ impl Replica<'_> {
     }
 
     /// Like [`Self::closed_ids`], for the IDs in `from..until`.
-    pub(super) fn closed_ids_in(
+    pub(crate) fn closed_ids_in(
         &self,
         range: (ConversationId, ConversationId),
         limit: usize,
@@ -143,6 +143,8 @@ impl Replica<'_> {
     pub(super) fn entry(&self, id: ConversationId, seq: Seq) -> Result<Option<Entry>, EngineError> {
         let original = match self.get(ENTRIES, &entry_key(self.tenant, id, seq))? {
             Some(row) => self.decryptor.decrypt_for(id, &row).map_err(internal)?,
+            // The feed reports redactions of archived entries, and must not wait for the archive to do so.
+            None if self.keys().replacement(id, seq).is_some() => None,
             None => self.block(id, 0)?.and_then(|block| entry_in(&block, seq)),
         };
         self.redacted(id, seq, original)

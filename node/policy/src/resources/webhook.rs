@@ -24,18 +24,14 @@ pub struct Webhook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 500)]
     pub batch_size: Option<u16>,
-    /// The maximum number of concurrent requests. Defaults to 64.
+    /// The maximum number of concurrent requests. By default, it is 64 and rises to 256 while the receiver responds
+    /// quickly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 256)]
     pub concurrency: Option<u16>,
     /// Whether delivery is paused. When delivery resumes, missed events from the last seven days are sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
-}
-
-impl Webhook {
-    /// The number of concurrent requests if `concurrency` is not set.
-    pub const DEFAULT_CONCURRENCY: u16 = 64;
 }
 
 impl Resource for Webhook {

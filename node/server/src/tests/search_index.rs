@@ -18,6 +18,7 @@ struct ObservedIndex {
     is_down: AtomicBool,
     conversations_written: AtomicUsize,
     cleared: AtomicUsize,
+    purged: AtomicUsize,
 }
 
 impl ObservedIndex {
@@ -27,6 +28,7 @@ impl ObservedIndex {
             is_down: AtomicBool::new(false),
             conversations_written: AtomicUsize::new(0),
             cleared: AtomicUsize::new(0),
+            purged: AtomicUsize::new(0),
         });
         rig.node.set_indexer(Indexer::inline(index.clone()));
         index
@@ -41,7 +43,9 @@ impl ObservedIndex {
 
     /// Returns how many conversation documents the index holds, whether or not a query would show them.
     async fn conversations(&self) -> usize {
-        let page = self.search_conversations(OWN_TENANT, &ConversationQuery::default()).await;
+        let page = self
+            .search_conversations(OWN_TENANT, &ConversationQuery::default())
+            .await;
         page.unwrap().items.len()
     }
 }
@@ -53,7 +57,10 @@ impl SearchIndex for ObservedIndex {
     }
 
     async fn apply(&self, tenant: TenantId, changes: Vec<Change>, position: Position) -> Result<(), SearchError> {
-        let count = changes.iter().filter(|one| matches!(one, Change::Conversation(_))).count();
+        let count = changes
+            .iter()
+            .filter(|one| matches!(one, Change::Conversation(_)))
+            .count();
         self.conversations_written.fetch_add(count, Ordering::Relaxed);
         self.available()?.apply(tenant, changes, position).await
     }
@@ -75,7 +82,9 @@ impl SearchIndex for ObservedIndex {
     }
 
     async fn purge(&self) -> Result<(), SearchError> {
-        self.available()?.purge().await
+        self.available()?.purge().await?;
+        self.purged.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn clear(&self, tenant: TenantId) -> Result<(), SearchError> {
@@ -113,7 +122,11 @@ async fn write(rig: &TestNode, path: &str, name: &str, text: &str) {
 async fn listed(rig: &TestNode, path: &str, field: &str) -> Vec<String> {
     let page = rig.get(path, &supervisor()).await.ok();
     let all = page[field].as_array().unwrap();
-    assert_eq!((&page["total"], &page["incomplete"]), (&json!(all.len()), &json!(false)), "{path}");
+    assert_eq!(
+        (&page["total"], &page["incomplete"]),
+        (&json!(all.len()), &json!(false)),
+        "{path}"
+    );
     let name = |one: &Value| one["customer"].as_str().unwrap().to_owned();
     all.iter().map(name).collect()
 }
@@ -128,7 +141,9 @@ async fn contacts(rig: &TestNode, query: &str) -> Vec<String> {
 
 async fn add_address(rig: &TestNode, name: &str, channel: &str, address: &str) {
     let body = json!({"add_addresses": [{"channel": channel, "address": address}]});
-    rig.call("PATCH", &format!("/v1/contacts/{name}"), &supervisor(), body).await.ok();
+    rig.call("PATCH", &format!("/v1/contacts/{name}"), &supervisor(), body)
+        .await
+        .ok();
 }
 
 #[tokio::test]
@@ -161,7 +176,13 @@ async fn lists_filter_sort_and_count() {
     ] {
         assert_eq!(conversations(&rig, query).await, expected, "{query}");
     }
-    for query in ["status=busy", "assignee=who", "field=plan", "team=unknown", "cursor=nonsense"] {
+    for query in [
+        "status=busy",
+        "assignee=who",
+        "field=plan",
+        "team=unknown",
+        "cursor=nonsense",
+    ] {
         let refused = rig.get(&format!("/v1/conversations?{query}"), &supervisor()).await;
         assert_eq!(refused.problem(), (400, "bad_parameter"), "{query}");
     }
@@ -197,7 +218,10 @@ async fn chat_continues_while_the_index_is_down() {
     index.is_down.store(true, Ordering::Relaxed);
     write(&rig, &format!("/v1/conversations/{id}"), "ann", "wisteria").await;
     for path in ["/v1/conversations", "/v1/search?text=wisteria", "/v1/contacts"] {
-        assert_eq!(rig.get(path, &supervisor()).await.problem(), (503, "search_unavailable"));
+        assert_eq!(
+            rig.get(path, &supervisor()).await.problem(),
+            (503, "search_unavailable")
+        );
     }
     for (query, token) in [
         ("", customer("ann")),
@@ -226,11 +250,17 @@ async fn index_is_rebuilt_on_request_when_lost_and_when_ahead_of_the_feed() {
     assert_eq!(conversations(&rig, "text=wisteria").await, ["bob", "ann"]);
 
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/search-index");
-    let started = rig.admin("POST", &format!("{path}/rebuild"), Some(json!({}))).await.ok();
+    let started = rig
+        .admin("POST", &format!("{path}/rebuild"), Some(json!({})))
+        .await
+        .ok();
     assert_eq!(started["rebuild_percent"], 0);
     assert_eq!(conversations(&rig, "text=wisteria").await, ["bob", "ann"]);
     let status = rig.admin("GET", &path, None).await.ok();
-    assert!(status["rebuild_percent"].is_null() && status["contacts"] == 2, "{status}");
+    assert!(
+        status["rebuild_percent"].is_null() && status["contacts"] == 2,
+        "{status}"
+    );
     assert_eq!(index.cleared.load(Ordering::Relaxed), 2);
 
     index.remove(OWN_TENANT).await.unwrap();
@@ -241,6 +271,82 @@ async fn index_is_rebuilt_on_request_when_lost_and_when_ahead_of_the_feed() {
     rig.node.set_indexer(Indexer::inline(index.clone()));
     assert_eq!(conversations(&rig, "text=wisteria").await, ["ann"]);
     assert_eq!(index.conversations().await, 1);
+}
+
+#[tokio::test]
+async fn index_is_rebuilt_when_its_feed_position_has_expired() {
+    let rig = crate::tests::rig().await;
+    let index = ObservedIndex::install(&rig);
+    start(&rig, "ann", "wisteria").await;
+    assert_eq!(conversations(&rig, "text=wisteria").await, ["ann"]);
+
+    start(&rig, "bob", "wisteria").await;
+    for address in ["ann@example.org", "ann@example.com"] {
+        rig.node
+            .began_ms
+            .fetch_add(2 * routing::limits::FEED_RETENTION_MS, Ordering::Relaxed);
+        add_address(&rig, "ann", "email", address).await;
+    }
+    rig.node.set_indexer(Indexer::inline(index.clone()));
+    assert_eq!(conversations(&rig, "text=wisteria").await, ["bob", "ann"]);
+    assert_eq!(index.cleared.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test]
+async fn rebuild_skips_a_lost_segment_and_indexes_it_once_it_is_restored() {
+    let rig = crate::tests::rig().await;
+    close(&rig, &start(&rig, "ann", "wisteria").await).await;
+    let segment = rig.archive_now().await.remove(0);
+    close(&rig, &start(&rig, "bob", "wisteria").await).await;
+    let store = &rig.archive().store;
+    let content = store.get(OWN_TENANT, &segment).await.unwrap();
+    store.delete(OWN_TENANT, segment.id).await.unwrap();
+    rig.clear_archive_cache();
+
+    let index = ObservedIndex::install(&rig);
+    for (path, total) in [("/v1/conversations?text=wisteria", 1), ("/v1/contacts", 2)] {
+        let page = rig.get(path, &supervisor()).await.ok();
+        assert!(page["total"] == total && page["incomplete"] == true, "{page}");
+    }
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/search-index");
+    let status = rig.admin("GET", &path, None).await.ok();
+    assert!(status["rebuild_percent"].is_null(), "{status}");
+    assert!(
+        status["error"].to_string().contains(&segment.id.to_string()),
+        "{status}"
+    );
+
+    store.put(OWN_TENANT, segment.id, content).await.unwrap();
+    rig.clear_archive_cache();
+    // A restart keeps what was skipped, and retries it at once.
+    rig.node.set_indexer(Indexer::inline(index.clone()));
+    assert_eq!(conversations(&rig, "text=wisteria").await, ["bob", "ann"]);
+    assert_eq!(contacts(&rig, "").await.len(), 2);
+    assert_eq!(index.cleared.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn index_is_purged_after_an_erasure_even_if_an_attempt_fails_or_the_node_restarts() {
+    let rig = crate::tests::rig().await;
+    let index = ObservedIndex::install(&rig);
+    let purges = async || {
+        conversations(&rig, "").await;
+        rig.node.indexer().purge().await.unwrap();
+        index.purged.load(Ordering::Relaxed)
+    };
+    let ann = start(&rig, "ann", "wisteria").await;
+    close(&rig, &ann).await;
+    assert_eq!(purges().await, 0);
+
+    rig.call("DELETE", &ann, &supervisor(), json!(null)).await.ok();
+    assert!(conversations(&rig, "").await.is_empty());
+    index.is_down.store(true, Ordering::Relaxed);
+    assert!(rig.node.indexer().purge().await.is_err());
+    index.is_down.store(false, Ordering::Relaxed);
+    assert_eq!([purges().await, purges().await], [1, 1]);
+
+    rig.node.set_indexer(Indexer::inline(index.clone()));
+    assert_eq!(purges().await, 2);
 }
 
 #[tokio::test]
@@ -296,7 +402,9 @@ async fn contacts_are_found_by_phone_number_and_follow_merges() {
     }
 
     let merge = json!({"merged_id": "guest"});
-    rig.post("/v1/contacts/ann/merge", &supervisor(), merge.clone()).await.ok();
+    rig.post("/v1/contacts/ann/merge", &supervisor(), merge.clone())
+        .await
+        .ok();
     assert_eq!(contacts(&rig, "text=09012345678").await, ["ann"]);
     assert_eq!(conversations(&rig, "customer=ann").await, ["guest", "ann"]);
 

@@ -91,6 +91,17 @@ impl Tenant {
             .collect()
     }
 
+    /// Returns the IDs of a queue's waiting and offered conversations, by priority and then oldest first.
+    pub fn conversations_in_queue(&self, queue: QueueId) -> impl Iterator<Item = ConversationId> {
+        let classes = self
+            .index
+            .queues
+            .get(&queue)
+            .into_iter()
+            .flat_map(|now| now.classes.values());
+        classes.flatten().map(|(_, _, id)| *id)
+    }
+
     /// Returns a queue's observed handle time, customer patience and recent service level, or `None` if the queue does
     /// not exist.
     pub fn rates(&self, queue: QueueId) -> Option<QueueRates> {

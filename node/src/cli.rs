@@ -18,6 +18,7 @@ mod catch_up;
 mod cluster;
 mod explain;
 mod feed;
+mod import;
 mod mcp;
 mod policy;
 mod practice;
@@ -115,6 +116,11 @@ enum Command {
     Campaign(campaign::CampaignArgs),
     /// Print a tenant's event feed in order, as one JSON object per line
     Feed(feed::FeedArgs),
+    /// Import closed conversations with their original timestamps, from a file with one JSON object per line.
+    ///
+    /// Progress goes to standard error. Each line that is not stored is reported on standard output as a JSON object.
+    /// A conversation is stored only once, so run the command again to resume an interrupted import.
+    Import(import::ImportArgs),
     /// Run a Model Context Protocol (MCP) server on standard input and output.
     ///
     /// The server gives an AI assistant tools that act with the permissions of one agent or supervisor.
@@ -285,6 +291,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Audit(command) => audit::run(command),
         Command::Campaign(args) => campaign::run(&args),
         Command::Feed(args) => feed::run(&args),
+        Command::Import(args) => import::run(&args),
         Command::Mcp(args) => mcp::run(args),
         Command::Report(args) => report::run(&args),
         Command::Token(command) => token::run(command),

@@ -14,6 +14,7 @@ mod feeds;
 mod first_chat;
 mod frozen_format;
 mod hardening;
+mod import;
 mod log_encryption;
 mod other_formats;
 mod outbound;

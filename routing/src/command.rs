@@ -20,10 +20,12 @@ use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
 
+pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry};
 pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
 pub use crate::payload::{Body, Principal, Schedule, ScheduleUntil, Value};
 
+mod import;
 mod redaction;
 mod timer;
 
@@ -1003,6 +1005,12 @@ pub enum Command {
         /// The browser's subscription, or `None` to remove the current one.
         subscription: Option<PushSubscription>,
     },
+
+    // ---- history
+    /// Stores closed conversations with their original timestamps.
+    Import(Box<Import>),
+    /// Adds repeat contacts to the reports.
+    CountRepeats(crate::repeats::RepeatBatch),
 }
 
 impl Command {

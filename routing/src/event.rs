@@ -360,6 +360,30 @@ pub enum Event {
         /// The hash under which the record was stored.
         number: CustomerNumber,
     },
+    /// A conversation, or a part of a long one, was imported. It is only stored, and nothing else reacts to it.
+    Imported {
+        /// The new transcript entries.
+        entries: Vec<Entry>,
+        /// The conversation, unless more parts follow.
+        closed: Option<Box<ClosedConversation>>,
+        /// The customer's rating, with the sequence number of its entry.
+        feedback: Option<Box<(Seq, crate::contacts::Feedback)>>,
+    },
+    /// An import added data to a contact.
+    ContactImported(Arc<ContactUpdateRecord>),
+    /// A customer made contact or had a conversation resolved. See [`crate::repeats`].
+    Marked {
+        /// The conversation.
+        conversation: ConversationId,
+        /// The conversation's customer.
+        customer: CustomerNumber,
+        /// When it happened, in Unix milliseconds.
+        at_ms: Millis,
+        /// What happened.
+        mark: crate::repeats::Mark,
+    },
+    /// The repeat contact that followed this resolution was added to the reports.
+    RepeatCounted(crate::repeats::MarkId),
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.

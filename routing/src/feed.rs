@@ -92,6 +92,11 @@ pub enum FeedItem {
         /// The hash under which the record was stored.
         number: CustomerNumber,
     },
+    /// A closed conversation was imported. This is the only item for its transcript and its contact.
+    Imported {
+        /// The imported conversation.
+        conversation: ConversationId,
+    },
 }
 
 impl FeedItem {
@@ -104,6 +109,7 @@ impl FeedItem {
             | Self::Redacted { conversation, .. }
             | Self::Updated { conversation, .. }
             | Self::Survey { conversation }
+            | Self::Imported { conversation }
             | Self::Order { conversation } => Some(*conversation),
             Self::Presence { .. }
             | Self::Resource { .. }
@@ -163,6 +169,11 @@ impl FeedItem {
                 _ => Self::Customer {
                     customer: fact.customer.clone(),
                 },
+            },
+            Event::Imported {
+                closed: Some(closed), ..
+            } => Self::Imported {
+                conversation: closed.view.conversation,
             },
             Event::CustomerErased { number } => Self::CustomerErased { number: *number },
             Event::Updated { conversation, changes } => Self::Updated {

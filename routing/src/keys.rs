@@ -245,6 +245,11 @@ impl Keys {
         }))
     }
 
+    /// Returns whether the customer's data has ever been erased.
+    pub fn was_erased(&self, id: &CustomerId) -> bool {
+        self.customer(id).0 != number(&self.hash_key, [id.0.as_bytes(), &[]])
+    }
+
     /// Returns the hash that represents a channel address in storage keys.
     pub fn address(&self, channel: &str, address: &str) -> u128 {
         number(&self.hash_key, [channel.as_bytes(), address.as_bytes()])

@@ -82,6 +82,7 @@ pub mod queue_manager;
 pub mod quotas;
 pub mod random;
 pub mod rejection;
+pub mod repeats;
 pub mod report;
 pub mod resources;
 pub mod rich;

@@ -114,9 +114,10 @@ pub const RETAINED_REPORT_INTERVALS: u64 = 4;
 /// The maximum number of metric rows kept in memory per tenant. Above this limit, the oldest rows are emitted as events
 /// and removed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
-/// The maximum number of resolved conversations per tenant that are tracked to detect customers who contact support
-/// again. Beyond this limit, the oldest are dropped and counted as resolved without a repeat contact.
-pub const RESOLUTIONS_MAX: usize = 200_000;
+/// The maximum number of repeat contacts that one command counts.
+pub const REPEATS_BATCH_MAX: usize = 500;
+/// The maximum number of conversations that one command imports.
+pub const IMPORT_BATCH_MAX: usize = 100;
 /// The default first contact resolution (FCR) window, in milliseconds (seven days). A customer who returns within it
 /// counts as a repeat contact.
 pub const FCR_WINDOW_MS: u64 = 7 * 24 * 3_600_000;

@@ -38,6 +38,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
+pub use platform::import::validate_import;
 pub use report::{RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
@@ -654,6 +655,8 @@ fn decide(
         } => holds::place(d, target, reason, (customers, conversations), by),
         Command::ReleaseHold { target, by } => holds::release(d, target, by),
         Command::UpdateArchive { add, remove, rekeyed } => platform::archive::update(d, add, remove, rekeyed),
+        Command::Import(batch) => platform::import::import(d, batch),
+        Command::CountRepeats(batch) => report::count_repeats(d, batch),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
             conversations,

@@ -5,6 +5,7 @@ mod batch;
 mod digests;
 mod estimates;
 mod feature_state;
+mod import;
 mod matching;
 mod overtaking;
 mod properties;

@@ -12,6 +12,7 @@ pub mod encryption;
 pub mod failpoints;
 pub mod feed;
 pub mod history;
+pub mod import;
 pub mod keys;
 pub mod policy;
 pub mod policy_edit;
@@ -53,6 +54,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(tenant_lifecycle::routes())
         .merge(tenant_export::routes())
         .merge(search_index::routes())
+        .merge(import::routes())
         .merge(keys::routes())
         .merge(queues::routes())
         .merge(skills::routes())

@@ -54,6 +54,7 @@ mod audit;
 mod customers;
 mod data_dir;
 mod fixture;
+mod history;
 mod page;
 mod personas;
 pub mod practice;
@@ -178,6 +179,9 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     let (issuer, personas) = personas::load(&cluster, &options.data, load_tenant)
         .await
         .context("failed to load the sample tenant")?;
+    history::seed(&cluster, issuer.tenant, &personas)
+        .await
+        .context("failed to import the sample history")?;
     let tokens = Arc::new((
         issuer.token(Role::Customer, VISITOR)?,
         issuer.token(Role::Agent, &personas.yours)?,

@@ -22,6 +22,7 @@ pub mod fan_out;
 pub mod leader_context;
 pub mod mailbox;
 pub mod queue_manager;
+pub mod repeats;
 pub mod retention;
 pub mod sink;
 pub mod supervisor;

@@ -106,6 +106,10 @@ impl Feed {
                 conversation.to_string(),
                 EventPayload::ConversationErased { conversation },
             ),
+            FeedItem::Imported { conversation } => (
+                conversation.to_string(),
+                EventPayload::ConversationImported { conversation },
+            ),
             FeedItem::Entry { conversation, .. } => (conversation.to_string(), EventPayload::Entry(entry)),
             FeedItem::Redacted { conversation, .. } => (conversation.to_string(), EventPayload::EntryRedacted(entry)),
             FeedItem::Presence { agent, presence } => {
@@ -241,8 +245,12 @@ fn unless_erased(customer: CustomerId) -> Option<String> {
 }
 
 /// Returns whether the event type `kind` matches the filter `types`. An empty filter matches everything, and a prefix
-/// such as `conversation` matches all `conversation.*` types.
+/// such as `conversation` matches all `conversation.*` types. The exception is `conversation.imported`, which only its
+/// full name matches, so that an import has no side effects that nobody asked for.
 pub fn wants(types: &[String], kind: &str) -> bool {
+    if kind == "conversation.imported" {
+        return types.iter().any(|wanted| wanted == kind);
+    }
     let is_of = |wanted: &String| {
         let rest = kind.strip_prefix(wanted.as_str());
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))

@@ -21,6 +21,7 @@ pub mod customers;
 mod evicted;
 pub mod feedback;
 mod files;
+mod import;
 mod index_source;
 mod kpis;
 mod leader;
@@ -28,6 +29,7 @@ mod logs;
 mod page;
 mod pool;
 mod privacy;
+mod repeats;
 mod replica;
 mod reports;
 mod resources;
@@ -60,12 +62,14 @@ pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
 pub use crate::query::evicted::*;
 pub use crate::query::files::*;
+pub use crate::query::import::*;
 pub use crate::query::kpis::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
 pub use crate::query::page::*;
 pub use crate::query::pool::*;
 pub use crate::query::privacy::*;
+pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
 pub use crate::query::resources::*;
@@ -276,6 +280,9 @@ queries! {
         ErasedFiles: Plain -> ErasedFilesPage,
         Holds: Plain -> Vec<HoldRecord>,
         IsHeld: Plain -> bool,
+        ImportCount: Plain -> u64,
+        ImportCheck: Scan -> Vec<ImportTarget>,
+        ResolveNames: Plain -> Vec<ResolvedName>,
     }
     leader {
         Explain -> RoutingExplanation,

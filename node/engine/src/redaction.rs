@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use policy::resources::{RedactionRule, Redactor, Resource};
 use routing::channels::DeliveryStatus;
-use routing::command::{Body, Command, PresenceChange, TOKEN_ATTRIBUTES, Value};
+use routing::command::{Body, Command, ImportedConversation, ImportedEntry, PresenceChange, TOKEN_ATTRIBUTES, Value};
 use routing::contacts::{ContactUpdate, FeedbackKind};
 use routing::ids::TenantId;
 use routing::limits::{
@@ -144,6 +144,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             .flat_map(|(_, update)| contact_text(update))
             .collect(),
         Command::ApplyTurn(turn) => turn_text(turn),
+        Command::Import(batch) => batch.conversations.iter_mut().flat_map(imported_text).collect(),
         Command::Rate { comment, .. } => comment.iter_mut().map(|text| Text(text, REMARK_MAX_BYTES)).collect(),
         Command::Close { disposition, .. } | Command::FinishWrapUp { disposition, .. } => {
             disposition.iter_mut().map(|text| Text(text, NAME_MAX_BYTES)).collect()
@@ -222,6 +223,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Redact(_)
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }
+        | Command::CountRepeats(_)
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }
         | Command::DeleteTenant
@@ -243,6 +245,26 @@ fn start_text<'a>(
     let mut found = vec![UserText::Attributes(attributes), UserText::Tags(tags)];
     found.extend(message.as_mut().map(UserText::Body));
     found.extend(callback.as_mut().map(UserText::Identifier));
+    found
+}
+
+fn imported_text(conversation: &mut ImportedConversation) -> Vec<UserText<'_>> {
+    let mut found = Vec::new();
+    for (_, entry) in &mut conversation.entries {
+        if let ImportedEntry::Message { body, .. } | ImportedEntry::Note { body, .. } = entry {
+            found.push(UserText::Body(body));
+        }
+    }
+    if let Some(summary) = &mut conversation.summary {
+        found.push(UserText::Attributes(&mut summary.attributes));
+        found.push(UserText::Tags(&mut summary.tags));
+        let disposition = summary.disposition.as_mut();
+        found.extend(disposition.map(|text| UserText::Text(text, NAME_MAX_BYTES)));
+        if let Some((_, Some(comment))) = &mut summary.rating {
+            found.push(UserText::Text(comment, REMARK_MAX_BYTES));
+        }
+        found.extend(summary.contact.iter_mut().flat_map(contact_text));
+    }
     found
 }
 

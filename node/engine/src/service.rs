@@ -11,6 +11,7 @@ pub mod classify;
 pub mod commands;
 pub mod cpu_slots;
 pub mod credentials;
+pub mod import;
 pub mod members;
 pub mod message_text;
 pub mod privacy;

@@ -55,7 +55,7 @@ pub struct ImportConversation {
     /// Whether the customer's issue was resolved. Defaults to whether an agent replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resolved: Option<bool>,
-    /// The priority, from 0 (lowest, the default) to 9.
+    /// The priority, from 0 (lowest) to 9. Defaults to 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
     /// The disposition code.

@@ -336,6 +336,21 @@ pub fn conversation_restored() {
     counter!("kaiwa_conversations_restored_total").increment(1);
 }
 
+/// Counts a line of an import request by its result.
+pub fn import_line(status: &'static str) {
+    counter!("kaiwa_import_lines_total", "status" => status).increment(1);
+}
+
+/// Counts the messages and notes of an imported conversation.
+pub fn messages_imported(messages: u64) {
+    counter!("kaiwa_import_messages_total").increment(messages);
+}
+
+/// Counts repeat contacts that this node added to the reports.
+pub fn repeat_contacts(count: usize) {
+    counter!("kaiwa_repeat_contacts_total").increment(count as u64);
+}
+
 /// Counts a virus scan: `clean`, `infected` or `unavailable`.
 pub fn file_scanned(outcome: &'static str) {
     counter!("kaiwa_files_scanned_total", "outcome" => outcome).increment(1);

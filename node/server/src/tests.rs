@@ -16,6 +16,7 @@ mod escalation;
 mod eviction;
 mod feature_state;
 mod feed;
+mod import;
 mod lifecycle;
 mod mentions;
 mod message_schemas;

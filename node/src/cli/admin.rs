@@ -167,6 +167,16 @@ impl Admin {
         if let Some(key) = key {
             request = request.header("idempotency-key", key);
         }
+        self.send(request).await
+    }
+
+    /// Sends one `POST` request with a body that is not JSON, and returns the JSON response.
+    pub(super) async fn post(&self, path: &str, media_type: &str, body: Vec<u8>) -> Result<Value, CliError> {
+        let request = self.http.post(format!("{}{path}", self.url)).bearer_auth(&self.key);
+        self.send(request.header("content-type", media_type).body(body)).await
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value, CliError> {
         let answer = request.send().await.map_err(|error| self.unreachable(&error))?;
         let status = answer.status();
         let retry_after = answer.headers().get("retry-after");

@@ -39,11 +39,21 @@ const TOOLS: [(&str, &str, &[Argument]); 8] = [
         "find_conversations",
         "Searches the conversations that the user may read, newest first.",
         &[
-            ("text", "string", true, "Search terms, all of which must match. Quote a phrase, and end a prefix with *"),
+            (
+                "text",
+                "string",
+                true,
+                "Search terms, all of which must match. Quote a phrase, and end a prefix with *",
+            ),
             ("status", "string", false, "open or closed"),
             ("assignee", "string", false, "me, none or an agent ID (agt_…)"),
             ("customer", "string", false, "A customer ID"),
-            ("tag", "string", false, "Comma-separated tags, all of which must be present"),
+            (
+                "tag",
+                "string",
+                false,
+                "Comma-separated tags, all of which must be present",
+            ),
             ("sort", "string", false, "started (the default), updated or relevance"),
             ("cursor", "string", false, "The next_cursor of the previous page"),
         ],

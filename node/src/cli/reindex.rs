@@ -46,7 +46,11 @@ impl IndexStatus {
         }];
         parts.extend(self.conversations.map(|count| format!("{count} conversations")));
         parts.extend(self.contacts.map(|count| format!("{count} contacts")));
-        parts.extend(self.error.as_ref().map(|error| format!("retrying after an error: {error}")));
+        parts.extend(
+            self.error
+                .as_ref()
+                .map(|error| format!("retrying after an error: {error}")),
+        );
         format!("{tenant} on node {}: {}", self.node, parts.join(", "))
     }
 }

@@ -82,6 +82,7 @@ fn add_row_values(all: &mut Description) {
     all.visit::<Entry>();
     all.visit::<FeedItem>();
     all.visit::<tables::FeedData>();
+    all.visit::<routing::repeats::Mark>();
     all.visit::<Feedback>();
     all.visit::<Metrics>();
     all.visit::<FileHead>();
@@ -135,6 +136,18 @@ fn add_row_keys(all: &mut Description) {
         (tables::REPORTS, tables::report_key(TENANT, 4, 5, 6, 7)),
         (tables::REPLACEMENTS, tables::replacement_key(TENANT, conversation, 5)),
         (tables::STORED_FILES, tables::child_key(TENANT, conversation, 4)),
+        (
+            tables::MARKS,
+            tables::mark_key(
+                TENANT,
+                routing::repeats::MarkId {
+                    at_ms: 4,
+                    index: 5,
+                    place: 6,
+                    customer,
+                },
+            ),
+        ),
         (tables::DERIVED, tables::child_key(TENANT, conversation, 3)),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {

@@ -71,6 +71,8 @@ impl Tenant {
             self.commit_agent(id, after, &mut view_events);
         }
         self.stored.arrivals = changes.arrivals;
+        replace(&mut self.stored.imports, changes.imports);
+        replace(&mut self.stored.report.repeats, changes.repeats);
         replace(&mut self.stored.name, changes.name);
         replace(&mut self.stored.skills, changes.skills);
         replace(&mut self.stored.rules, changes.rules);

@@ -82,6 +82,8 @@ pub(crate) struct Changes {
     pub(super) mentions: Vec<super::platform::mentions::Change>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
+    pub(super) imports: Option<u64>,
+    pub(super) repeats: Option<crate::repeats::RepeatProgress>,
     pub(super) turn: Option<OfferTurn>,
     pub(super) outbound: Option<super::platform::outbound::Pace>,
     pub(super) forget: Option<Vec<super::idempotency::WindowKey>>,

@@ -10,6 +10,7 @@ pub(super) mod features;
 pub(super) mod files;
 pub(super) mod handoff;
 pub(super) mod holds;
+pub(super) mod import;
 pub(super) mod inbound;
 pub(super) mod mentions;
 pub(super) mod outbound;

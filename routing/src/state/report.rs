@@ -9,6 +9,7 @@ mod learned;
 mod leg;
 mod live;
 mod meter;
+mod past;
 mod repeats;
 mod tally;
 mod visit;
@@ -20,7 +21,8 @@ use std::sync::Arc;
 pub(crate) use leg::Leg;
 pub use live::{RecentReport, WaitingClass};
 pub(crate) use meter::Meter;
-pub(crate) use repeats::Resolutions;
+pub(crate) use past::measure_past;
+pub(crate) use repeats::count_repeats;
 pub(crate) use waits::PackedWaits;
 
 use super::draft::{Changes, Draft};
@@ -32,8 +34,10 @@ use super::rows::tenant::{CalendarRow, TenantRows};
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis, QueueId};
+use crate::keys::Keys;
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::repeats::RepeatProgress;
 use crate::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
 
@@ -47,8 +51,8 @@ pub(crate) struct Report {
     pub rows: ChunkedMap<RowKey, Metrics>,
     /// The time-tracking state of each agent who is signed in or still handling conversations.
     pub meters: ChunkedMap<AgentId, Meter>,
-    /// The recently resolved conversations by customer, used to detect repeat contacts.
-    pub resolutions: Resolutions,
+    /// How far repeat contacts have been counted.
+    pub repeats: RepeatProgress,
     /// For each queue, the total time that customers have waited since the last abandonment, in milliseconds. It is
     /// used to estimate how long customers wait before giving up.
     pub waited_ms: BTreeMap<QueueId, u64>,
@@ -84,6 +88,7 @@ struct ReportFold<'a> {
     queues: &'a BTreeMap<QueueId, Arc<Queue>>,
     calendars: &'a BTreeMap<CalendarId, Arc<CalendarRow>>,
     routing: &'a RoutingSettings,
+    keys: &'a Keys,
     changes: &'a mut Changes,
     events: &'a [Event],
     /// The outcomes of the conversations that this command closed.
@@ -107,6 +112,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         queues,
         calendars,
         routing,
+        keys,
         ..
     } = stored;
     let moved: Vec<ConversationId> = changes
@@ -127,6 +133,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         queues,
         calendars,
         routing,
+        keys,
         changes,
         events,
         outcomes: events.iter().filter_map(closed).collect(),
@@ -279,12 +286,10 @@ impl ReportFold<'_> {
     }
 
     /// Ends a 15-minute reporting interval. Brings agents' time metrics and queues' service levels up to date, and
-    /// resets daily counts if a new day has begun. Also forgets resolved conversations that are too old to matter for
-    /// first contact resolution.
+    /// resets daily counts if a new day has begun.
     fn end_interval(&mut self) {
         let everybody: Vec<AgentId> = self.report.meters.iter().map(|(id, _)| *id).collect();
         everybody.into_iter().for_each(|agent| self.meet(agent));
-        self.expire_resolutions();
         let known: Vec<AgentId> = self.agents.iter().map(|(id, _)| *id).collect();
         known.into_iter().for_each(|agent| self.begin_day(agent));
         let served: Vec<QueueId> = self.queues.keys().copied().collect();

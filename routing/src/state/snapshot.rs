@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::idempotency::{Unpacked, Window, WindowKey};
-use super::report::{Report, Resolutions};
+use super::report::Report;
 use super::rows::agent::Agent;
 use super::rows::chunked_map::ChunkedMap;
 use super::rows::queue::Queue;
@@ -60,6 +60,7 @@ struct TenantHeader {
     id: TenantId,
     name: Arc<str>,
     arrivals: u64,
+    imports: u64,
     expire_at_ms: Option<Millis>,
     resources_version: u64,
     turns: Arc<RotationState>,
@@ -93,7 +94,7 @@ struct ReportHeader {
     waited_ms: BTreeMap<QueueId, u64>,
     rows: u64,
     meters: u64,
-    resolutions: u64,
+    repeats: crate::repeats::RepeatProgress,
 }
 
 impl CapturedState {
@@ -121,6 +122,7 @@ impl CapturedState {
                 id: *id,
                 name: stored.name.clone(),
                 arrivals: stored.arrivals,
+                imports: stored.imports,
                 expire_at_ms: stored.expire_at_ms,
                 resources_version: stored.resources_version,
                 turns: stored.turns.clone(),
@@ -149,7 +151,7 @@ impl CapturedState {
                     waited_ms: stored.report.waited_ms.clone(),
                     rows: stored.report.rows.len() as u64,
                     meters: stored.report.meters.len() as u64,
-                    resolutions: stored.report.resolutions.rows().len() as u64,
+                    repeats: stored.report.repeats,
                 },
             })?;
             out.rows(&stored.resources)?;
@@ -175,7 +177,6 @@ impl CapturedState {
             out.rows(stored.tombstones.rows())?;
             out.rows(&stored.report.rows)?;
             out.rows(&stored.report.meters)?;
-            out.rows(stored.report.resolutions.rows())?;
         }
         let hash = out.hash.digest();
         out.to.write_all(&hash.to_le_bytes())
@@ -471,6 +472,7 @@ impl FrameReader<'_> {
         let stored = TenantRows {
             name: header.name,
             arrivals: header.arrivals,
+            imports: header.imports,
             expire_at_ms: header.expire_at_ms,
             resources_version: header.resources_version,
             turns: header.turns,
@@ -503,7 +505,7 @@ impl FrameReader<'_> {
                 waited_ms: header.report.waited_ms,
                 rows: self.rows(header.report.rows)?,
                 meters: self.rows(header.report.meters)?,
-                resolutions: Resolutions::of(self.rows(header.report.resolutions)?),
+                repeats: header.report.repeats,
             },
         };
         Ok((header.id, stored))

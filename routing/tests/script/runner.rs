@@ -180,6 +180,8 @@ impl Runner {
             let shown = match self.show {
                 // It repeats what the conversation's view shows.
                 _ if matches!(event, Event::Updated { .. }) => false,
+                // These repeat that a conversation started, reopened or closed. `tests/import.rs` covers them.
+                _ if matches!(event, Event::Marked { .. }) => false,
                 Show::All => true,
                 Show::People => !trace::for_queue_manager(event),
                 Show::Decisions => false,

@@ -134,6 +134,7 @@ impl ShardSupervisor {
         };
         let workers = &leader.workers;
         workers.spawn_with("calendars", leader.clone(), crate::actors::calendars::run);
+        workers.spawn_with("repeat_contacts", leader.clone(), crate::actors::repeats::run);
         workers.spawn_with("retention", leader.clone(), crate::actors::retention::run);
         workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
         let consumer = Consumer::start(

@@ -56,6 +56,12 @@ pub enum EventPayload {
         /// The erased conversation.
         conversation: ConversationId,
     },
+    /// A closed conversation was imported. Only consumers that name this type in full receive it.
+    #[serde(rename = "conversation.imported")]
+    ConversationImported {
+        /// The imported conversation.
+        conversation: ConversationId,
+    },
     /// An agent signed in, signed out or changed status.
     #[serde(rename = "agent.presence")]
     AgentPresence {

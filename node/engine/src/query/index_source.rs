@@ -35,6 +35,7 @@ impl Replica<'_> {
             let (at_ms, item, data): FeedRow = read_plain(&row).map_err(internal)?;
             let contact = match data {
                 Some(FeedData::Contact(number, ..)) => Some(number),
+                Some(FeedData::Contacted(number, ..)) if matches!(item, FeedItem::Imported { .. }) => Some(number),
                 _ => None,
             };
             events.push(StoredEvent {

@@ -123,7 +123,7 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
             }
         }
         FeedItem::Updated { conversation, changes } => {
-            if data.is_some() || replica.keys().is_erased(*conversation) {
+            if matches!(data, Some(FeedData::Encrypted(_))) || replica.keys().is_erased(*conversation) {
                 *changes = decrypt(replica, *conversation, data)?.unwrap_or_default();
             }
             apply_redactions(replica, *conversation, changes)?;

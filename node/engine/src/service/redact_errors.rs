@@ -167,6 +167,8 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }
+        | Command::Import(_)
+        | Command::CountRepeats(_)
         | Command::InitializeKeys { .. }
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }

@@ -20,9 +20,10 @@ use routing::event::{
 };
 use routing::feed::FeedItem;
 use routing::files::{StoredFile, parts};
-use routing::ids::TenantId;
-use routing::keys::KeyPath;
+use routing::ids::{ConversationId, Millis, TenantId};
+use routing::keys::{CustomerNumber, KeyPath};
 use routing::rejection::Rejection;
+use routing::repeats::{Mark, MarkId};
 use routing::state::State;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -32,8 +33,8 @@ use super::log_encryption::{self, LogCiphers};
 use super::report_rows::ReportBatches;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, EncryptedContent, Encryptor, FEED, FEEDBACK, FILE_PARTS,
-    FILES, FeedData, FeedRow, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key,
-    conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, part_key, plain, presence_key,
+    FILES, FeedData, FeedRow, MARKS, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key,
+    conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key,
     replacement_key, resource_key, visit_key,
 };
 
@@ -184,9 +185,13 @@ fn rows_reusing(
     writing.events(events, contents, index);
     writing.customers(events, index);
     writing.feedback(events);
-    writing.feed(events, index);
+    let contacted = writing.marks(events, index);
+    writing.feed(events, index, &contacted);
     writing.rows
 }
+
+/// The customer of each conversation that was started, reopened or imported, and the times of its first and last mark.
+type Contacted = BTreeMap<(TenantId, ConversationId), (CustomerNumber, Millis, Millis)>;
 
 struct RowWriter<'a> {
     rows: Vec<Row>,
@@ -232,6 +237,20 @@ impl RowWriter<'_> {
                 Event::Redacted { entry, slot } => {
                     let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
                     self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
+                }
+                Event::Imported {
+                    entries,
+                    closed,
+                    feedback,
+                } => {
+                    entries.iter().for_each(|entry| self.entry(tenant, entry));
+                    if let Some((seq, feedback)) = feedback.as_deref() {
+                        let sealed = self.encrypt(tenant, KeyPath::conversation(feedback.conversation), feedback);
+                        self.put(FEEDBACK, feedback_key(tenant, (feedback.conversation, *seq)), sealed);
+                    }
+                    if let Some(closed) = closed {
+                        self.closed(tenant, closed);
+                    }
                 }
                 Event::Derived { source, conversation } => {
                     let key = child_key(tenant, *source, conversation.0);
@@ -345,7 +364,16 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
-                Event::Customer(fact) if !matches!(fact.update, ContactUpdate::Feedback(_)) => {
+                Event::Imported {
+                    closed: Some(closed), ..
+                } => {
+                    let (view, number) = (&closed.view, number(&closed.view.customer));
+                    let sealed = self.encrypt(tenant, KeyPath::customer(number), &view.customer);
+                    self.put(CUSTOMERS, visit_key(tenant, number, view.conversation), sealed);
+                }
+                Event::Customer(fact) | Event::ContactImported(fact)
+                    if !matches!(fact.update, ContactUpdate::Feedback(_)) =>
+                {
                     // A merge is stored under both IDs, so that either leads to the other.
                     let other = match &fact.update {
                         ContactUpdate::Merge { other, .. } => Some(other),
@@ -368,6 +396,38 @@ impl RowWriter<'_> {
                 _ => {}
             }
         }
+    }
+
+    /// Writes the marks from which repeat contacts are found.
+    fn marks(&mut self, events: &[TenantEvent], index: u64) -> Contacted {
+        let mut contacted = Contacted::new();
+        for (place, TenantEvent { tenant, event }) in (0..).zip(events) {
+            match event {
+                Event::Marked {
+                    conversation,
+                    customer,
+                    at_ms,
+                    mark,
+                } => {
+                    let (customer, at_ms) = (*customer, *at_ms);
+                    let id = MarkId {
+                        at_ms,
+                        index,
+                        place,
+                        customer,
+                    };
+                    self.put(MARKS, mark_key(*tenant, id), Some(plain(mark)));
+                    let entry = contacted.entry((*tenant, *conversation));
+                    let entry = entry.and_modify(|(.., until_ms)| *until_ms = at_ms);
+                    if *mark == Mark::Contacted {
+                        entry.or_insert((customer, at_ms, at_ms));
+                    }
+                }
+                Event::RepeatCounted(id) => self.put(MARKS, mark_key(*tenant, *id), Some(plain(&Mark::Counted))),
+                _ => {}
+            }
+        }
+        contacted
     }
 
     /// Writes ratings, survey answers and orders.
@@ -428,7 +488,7 @@ impl RowWriter<'_> {
 
     /// Appends `events` to their tenants' event feeds. Rows are numbered consecutively, ending at each tenant's latest
     /// event number.
-    fn feed(&mut self, events: &[TenantEvent], index: u64) {
+    fn feed(&mut self, events: &[TenantEvent], index: u64, contacted: &Contacted) {
         let items: Vec<_> = (0..)
             .zip(events)
             .filter_map(|(place, source)| Some((place, source, FeedItem::of(&source.event)?)))
@@ -443,6 +503,10 @@ impl RowWriter<'_> {
             let number = after.entry(source.tenant).or_default();
             *number += 1;
             let data = self.take_personal_data(source, &mut item, (index, place));
+            let data = data.or_else(|| {
+                let (customer, from_ms, until_ms) = *contacted.get(&(source.tenant, item.conversation()?))?;
+                Some(FeedData::Contacted(customer, from_ms, until_ms))
+            });
             let row: FeedRow = (self.state.at_ms(), item, data);
             self.put(FEED, feed_key(source.tenant, *number), Some(plain(&row)));
         }

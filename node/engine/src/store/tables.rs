@@ -31,6 +31,7 @@ use foldhash::HashMap;
 use routing::feed::FeedItem;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
 use routing::keys::{CustomerNumber, KeyPath, Keys, Seed, Slot};
+use routing::repeats::MarkId;
 use routing::resources::ResourceId;
 use runtime::limits::CIPHER_CACHE_MAX;
 use serde::de::DeserializeOwned;
@@ -73,6 +74,9 @@ pub const STORED_FILES: u8 = 21;
 /// The index of conversations that copy or quote another one. It maps `(tenant, source, conversation)` to the
 /// conversation's ID.
 pub const DERIVED: u8 = 22;
+/// The unencrypted table from which repeat contacts are found. It maps `(tenant, customer, time, log index, position)`
+/// to a [`routing::repeats::Mark`].
+pub const MARKS: u8 = 25;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
@@ -87,6 +91,8 @@ pub enum FeedData {
     Contact(CustomerNumber, u64, u32),
     /// A conversation's changes or feedback, encrypted like a row with the conversation's key.
     Encrypted(Vec<u8>),
+    /// The item's conversation added marks to the customer's [`MARKS`] between these two times.
+    Contacted(CustomerNumber, Millis, Millis),
 }
 
 /// Returns a conversation's key in [`CLOSED`]. It is also the prefix of the keys of its transcript entries.
@@ -173,6 +179,30 @@ pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: Conve
     key.push(1);
     key.extend((!conversation.0).to_be_bytes());
     key
+}
+
+/// Returns the key of a mark in [`MARKS`]. A customer's newest mark sorts first.
+pub fn mark_key(tenant: TenantId, id: MarkId) -> Vec<u8> {
+    let mut key = Vec::with_capacity(44);
+    key.extend(tenant.0.to_be_bytes());
+    // Half of the hash is as unlikely to collide as the path of the customer's encryption key.
+    key.extend(&id.customer.0.to_be_bytes()[..8]);
+    key.extend((!id.at_ms).to_be_bytes());
+    key.extend((!id.index).to_be_bytes());
+    key.extend((!id.place).to_be_bytes());
+    key
+}
+
+/// Extracts the ID from a key of `customer` in [`MARKS`], or returns `None` if the key is too short.
+pub fn mark_id(customer: CustomerNumber, key: &[u8]) -> Option<MarkId> {
+    let (at_ms, rest) = key.get(24..)?.split_first_chunk()?;
+    let (index, place) = rest.split_first_chunk()?;
+    Some(MarkId {
+        at_ms: !u64::from_be_bytes(*at_ms),
+        index: !u64::from_be_bytes(*index),
+        place: !u32::from_be_bytes(*place.first_chunk()?),
+        customer,
+    })
 }
 
 /// Returns the key of an address update in [`ADDRESSES`]. `place` is the event's position in log entry `index`.

@@ -188,6 +188,18 @@ pub const METRICS: &[Metric] = &[
         "Closed conversations that were read from storage and brought back into memory for a command.",
     ),
     counter(
+        "kaiwa_import_lines_total",
+        "Lines of completed import requests, by status: imported, exists, erased, expired, failed.",
+    ),
+    counter(
+        "kaiwa_import_messages_total",
+        "Messages and notes that were imported through this node.",
+    ),
+    counter(
+        "kaiwa_repeat_contacts_total",
+        "Repeat contacts that this node added to the reports while it was the leader.",
+    ),
+    counter(
         "kaiwa_files_scanned_total",
         "Virus scans by clamd, by outcome: clean, infected, unavailable.",
     ),

@@ -193,7 +193,11 @@ async fn agents_see_waiting_conversations_only_in_their_queues() {
     );
     for path in [list.as_str(), "/v1/conversations?customer=ann"] {
         let page = rig.get(path, &agent("bert")).await.ok();
-        assert_eq!((&page["conversations"], &page["total"]), (&json!([]), &json!(0)), "{path}");
+        assert_eq!(
+            (&page["conversations"], &page["total"]),
+            (&json!([]), &json!(0)),
+            "{path}"
+        );
     }
     assert_eq!(
         rig.get("/v1/conversations?customer=ann", &customer("ann"))

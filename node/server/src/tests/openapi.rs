@@ -243,6 +243,8 @@ fn every_operation_is_fully_described() {
         assert!(
             if is_file {
                 bodies[0].ends_with("octet-stream")
+            } else if path.ends_with("/import/conversations") {
+                bodies == ["application/x-ndjson"]
             } else {
                 bodies == ["application/json"; 1][..usize::from(takes_body)]
             },

@@ -33,7 +33,10 @@ async fn search_finds_open_and_closed_conversations_newest_first() {
     let page = search("parcel", &supervisor()).await;
     assert_eq!(found(&page), ["bob", "ann"], "{page}");
     assert_eq!(page["found"][1]["excerpts"][0]["text"], "Is the PARCEL blue?");
-    assert_eq!(page["found"][1]["excerpts"][0]["highlights"], json!([{"start": 7, "end": 13}]));
+    assert_eq!(
+        page["found"][1]["excerpts"][0]["highlights"],
+        json!([{"start": 7, "end": 13}])
+    );
     assert_eq!(page.get("next_cursor"), Some(&Value::Null));
     for (text, whose) in [
         ("blue カバン", &["ann"][..]),

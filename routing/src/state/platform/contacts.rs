@@ -21,26 +21,31 @@ pub(crate) fn update(
     validate::at_most("number of customers", updates.len(), limits::CONTACT_UPDATES_MAX)?;
     for (customer, known) in updates {
         validate::customer(customer)?;
-        match known {
-            ContactUpdate::Fields(fields) => {
-                validate::at_most("number of contact fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
-                for (name, value) in fields {
-                    validate::attribute(name, value.as_ref())?;
-                }
-            }
-            ContactUpdate::Address { channel, address, .. } => {
-                validate::channel(channel)?;
-                if address.is_empty() {
-                    return Err(validate::invalid("address", "must not be empty"));
-                }
-                validate::length("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
-            }
-            ContactUpdate::Merge { other, .. } => others(customer, other)?,
-            ContactUpdate::Feedback(feedback) => validate_feedback(&feedback.kind)?,
-        }
+        validate_update(customer, known)?;
         emit(d, customer, by, known.clone());
     }
     Ok(d.receipt())
+}
+
+pub(super) fn validate_update(customer: &CustomerId, update: &ContactUpdate) -> Result<(), Rejection> {
+    match update {
+        ContactUpdate::Fields(fields) => {
+            validate::at_most("number of contact fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
+            for (name, value) in fields {
+                validate::attribute(name, value.as_ref())?;
+            }
+        }
+        ContactUpdate::Address { channel, address, .. } => {
+            validate::channel(channel)?;
+            if address.is_empty() {
+                return Err(validate::invalid("address", "must not be empty"));
+            }
+            validate::length("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
+        }
+        ContactUpdate::Merge { other, .. } => others(customer, other)?,
+        ContactUpdate::Feedback(feedback) => validate_feedback(&feedback.kind)?,
+    }
+    Ok(())
 }
 
 /// Moves an anonymous visitor's conversations to an identified customer, and merges the visitor's contact data into the

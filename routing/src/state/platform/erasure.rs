@@ -157,7 +157,6 @@ impl TenantRows {
             KeyChange::Customers(customers) => {
                 for customer in &customers {
                     keys.erase_customer(customer);
-                    self.report.resolutions.erase(customer);
                 }
                 let streams = self.streams.iter().filter(|(_, stream)| stream.names(&customers));
                 for agent in streams.map(|(agent, _)| *agent).collect::<Vec<_>>() {

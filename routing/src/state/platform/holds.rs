@@ -114,6 +114,12 @@ impl Tenant {
                 Event::Archived { conversation, view, .. } => {
                     self.extend_holds_of(&view.customer, |hold| _ = hold.conversations.insert(*conversation));
                 }
+                Event::Imported {
+                    closed: Some(closed), ..
+                } => {
+                    let view = &closed.view;
+                    self.extend_holds_of(&view.customer, |hold| _ = hold.conversations.insert(view.conversation));
+                }
                 Event::Customer(record) => {
                     if let ContactUpdate::Merge { other, merged: true } = &record.update {
                         for (held, added) in [(&record.customer, other), (other, &record.customer)] {

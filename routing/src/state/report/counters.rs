@@ -4,6 +4,7 @@ use super::ReportFold;
 use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId};
 use crate::limits::RATING_MAX;
+use crate::repeats::{Mark, Resolution};
 use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 
@@ -26,9 +27,11 @@ impl ReportFold<'_> {
     pub(super) fn count_event<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
             // An outbound conversation, which starts closed, is not a repeat contact.
-            Event::Started {
-                conversation, customer, ..
-            } if row(conversation).is_none_or(Conversation::open) => self.record_repeat_contact(customer),
+            Event::Started { conversation, .. } => {
+                if let Some(row) = row(conversation).filter(|row| row.open()) {
+                    self.mark(row, Mark::Contacted);
+                }
+            }
             Event::Agent(AgentItem {
                 agent,
                 kind: AgentItemKind::Offered { conversation, .. },
@@ -117,7 +120,7 @@ impl ReportFold<'_> {
         });
     }
 
-    fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
+    pub(super) fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
         let (took_ms, answered) = (row.active_ms(self.at_ms), row.has_agent_reply());
         let agent = row.offers.last_agent.filter(|_| answered);
         self.book_work(row, agent, |figures| {
@@ -130,7 +133,8 @@ impl ReportFold<'_> {
             }
         });
         if row.resolved {
-            self.helped(row, agent);
+            let (queue, channel) = (row.queue, row.channel.clone());
+            self.mark(row, Mark::Resolved(Resolution { queue, channel, agent }));
         }
         if outcome == CloseOutcome::SilentAbandoned {
             let (queue, channel) = (row.queue, row.channel.clone());

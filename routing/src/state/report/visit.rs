@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::ReportFold;
 use crate::event::CloseOutcome;
+use crate::repeats::Mark;
 use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
@@ -17,7 +18,7 @@ impl ReportFold<'_> {
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }
         if after.open() && before.is_some_and(|before| !before.open()) {
-            self.record_repeat_contact(&after.customer);
+            self.mark(after, Mark::Contacted);
         }
         self.batch(before, after);
         self.waits(before, after);

@@ -239,15 +239,11 @@ impl Tenant {
                 format!("{id} is {:?}, but its meter has signed_in = {measured}", agent.presence)
             })?;
         }
-        holds('H', report.resolutions.is_consistent(), || {
-            "the time index and the customer index of resolutions differ".to_owned()
-        })?;
         let some = report.rows.len() > 0 || report.meters.len() > 0;
         holds('I', !some || report.due_ms.is_some(), || {
             "report data exists but has no interval timer".to_owned()
         })?;
-        bounded("report rows", report.rows.len(), limits::REPORT_ROWS_MAX)?;
-        bounded("resolutions", report.resolutions.rows().len(), limits::RESOLUTIONS_MAX)
+        bounded("report rows", report.rows.len(), limits::REPORT_ROWS_MAX)
     }
 
     /// Checks that each queue is open exactly when its calendar is.

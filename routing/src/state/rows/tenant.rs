@@ -61,6 +61,8 @@ pub(crate) struct TenantRows {
     /// The number of arrival sequence numbers issued to conversations so far. These numbers break ties between
     /// conversations that have waited equally long.
     pub arrivals: u64,
+    /// The number of import batches that have been applied.
+    pub imports: u64,
     /// The time of the next cleanup of expired idempotency records, if one is scheduled. These records hold the results
     /// of clients' recent commands.
     pub expire_at_ms: Option<Millis>,

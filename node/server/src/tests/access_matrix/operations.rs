@@ -118,7 +118,8 @@ impl Operation {
         let (mut path, mut query) = (self.path.to_owned(), Vec::new());
         for parameter in self.description["parameters"].as_array().into_iter().flatten() {
             let (name, is_in_path) = (parameter["name"].as_str().unwrap(), parameter["in"] == "path");
-            let is_in_query = parameter["in"] == "query" && (parameter["required"] == true || (name == "text" && self.path == "/v1/search"));
+            let is_in_query = parameter["in"] == "query"
+                && (parameter["required"] == true || (name == "text" && self.path == "/v1/search"));
             let value = match name {
                 _ if !is_in_path && !is_in_query => continue,
                 "tenant" => OWN_TENANT.to_string(),

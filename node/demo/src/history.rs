@@ -1,0 +1,191 @@
+//! Imports a few weeks of conversations, so that the demo's search and reports are not empty.
+
+use anyhow::{Result, ensure};
+use local_cluster::LocalCluster;
+use protocol::attribute::Attribute;
+use protocol::import::{
+    self, ImportAuthor, ImportContact, ImportConversation, ImportMessage, ImportReport, ImportStatus,
+};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use routing::ids::{Millis, TenantId};
+
+use super::fixture::Personas;
+
+const DAYS: u64 = 21;
+const DAY_MS: Millis = 86_400_000;
+const HOUR_MS: Millis = 3_600_000;
+
+const GIVEN_NAMES: [&str; 16] = [
+    "Amara", "Bruno", "Chen", "Dalia", "Elif", "Farid", "Grace", "Haruto", "Ines", "Jonas", "Keiko", "Liam", "Maya",
+    "Noah", "Olga", "Priya",
+];
+const FAMILY_NAMES: [&str; 12] = [
+    "Adeyemi", "Becker", "Costa", "Dubois", "Evans", "Fischer", "Garcia", "Ito", "Khan", "Lindgren", "Novak", "Sato",
+];
+
+/// The queue, and the messages of the customer and the agent in turn. `#` stands for an order number.
+const DIALOGS: [(&str, [&str; 3]); 9] = [
+    (
+        "support",
+        [
+            "Where is my parcel? The order number is #.",
+            "Order # left our warehouse yesterday and should arrive tomorrow.",
+            "Great, thank you.",
+        ],
+    ),
+    (
+        "support",
+        [
+            "I can't log in, and the password reset email never arrives.",
+            "There was a typo in your address. I have corrected it and sent a new link.",
+            "That worked.",
+        ],
+    ),
+    (
+        "support",
+        [
+            "The teapot from order # arrived with a broken lid.",
+            "I am sorry about that. A replacement ships today, free of charge.",
+            "Thanks for the quick help.",
+        ],
+    ),
+    (
+        "support",
+        [
+            "注文番号 # の配送先を東京都の住所に変更できますか。",
+            "はい、配送先を変更しました。明後日に到着する予定です。",
+            "ありがとうございます。",
+        ],
+    ),
+    (
+        "billing",
+        [
+            "I was charged twice for order #.",
+            "You are right. I have issued a refund, which takes up to five days.",
+            "I will keep an eye on it.",
+        ],
+    ),
+    (
+        "billing",
+        [
+            "Could you send me an invoice with my company's name for order #?",
+            "Of course. The corrected invoice is on its way to your inbox.",
+            "Got it, thanks.",
+        ],
+    ),
+    (
+        "billing",
+        [
+            "注文番号 # の領収書を発行してください。",
+            "領収書をメールでお送りしました。ご確認ください。",
+            "確認できました。",
+        ],
+    ),
+    (
+        "sales",
+        [
+            "Do you offer a discount for twenty gift boxes?",
+            "Yes, orders of ten or more get 15% off, and gift wrapping is included.",
+            "Perfect, I will order today.",
+        ],
+    ),
+    (
+        "sales",
+        [
+            "When will the cast iron kettle be back in stock?",
+            "We expect a delivery next week. Shall I reserve one for you?",
+            "Yes, please.",
+        ],
+    ),
+];
+
+/// Imports the history before today. A day's conversations are always the same, so a later run adds only new days.
+pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Personas) -> Result<()> {
+    let history = generate(personas, runtime::clock::now_ms() / DAY_MS);
+    let url = format!("{}{}", cluster.admin_url(1)?, import::path(tenant));
+    let http = reqwest::Client::builder().no_proxy().build()?;
+    let request = http.post(url).bearer_auth(cluster.admin_key());
+    let request = request.header(reqwest::header::CONTENT_TYPE, import::MEDIA_TYPE);
+    let response = request.body(import::to_ndjson(&history)).send().await?;
+    let report: ImportReport = response.error_for_status()?.json().await?;
+    let failed = report.results.iter().find(|line| line.status == ImportStatus::Failed);
+    ensure!(failed.is_none(), "a conversation is invalid: {failed:?}");
+    Ok(())
+}
+
+fn generate(personas: &Personas, today: u64) -> Vec<ImportConversation> {
+    let mut all = Vec::new();
+    for day in today - DAYS..today {
+        let mut random = StdRng::seed_from_u64(day);
+        // The Unix epoch was a Thursday.
+        let is_weekend = matches!(day % 7, 2 | 3);
+        let count = if is_weekend { 4 } else { random.random_range(8..14) };
+        all.extend((0..count).filter_map(|number| conversation(personas, &mut random, day, number)));
+    }
+    all
+}
+
+fn conversation(personas: &Personas, random: &mut StdRng, day: u64, number: u32) -> Option<ImportConversation> {
+    let (queue, texts) = DIALOGS.choose(random)?;
+    let (queue_id, _) = personas.queues.iter().find(|(_, name)| name.as_str() == *queue)?;
+    let (_, agent) = personas.members.get(queue_id)?.choose(random)?;
+    let name = format!("{} {}", GIVEN_NAMES.choose(random)?, FAMILY_NAMES.choose(random)?);
+    let id = name.to_lowercase().replace(' ', ".");
+    let order = random.random_range(10_000..100_000_u32).to_string();
+    let started_at_ms = day * DAY_MS + random.random_range(8 * HOUR_MS..18 * HOUR_MS);
+    let assigned_at_ms = started_at_ms + random.random_range(2..7_u64).pow(2) * 1_000;
+    let (mut at_ms, mut messages) = (started_at_ms, Vec::new());
+    let authors = [ImportAuthor::Customer, ImportAuthor::Agent, ImportAuthor::Customer];
+    for (author, text) in authors.into_iter().zip(texts) {
+        messages.push(ImportMessage {
+            author,
+            at_ms,
+            text: text.replace('#', &order),
+            ..ImportMessage::default()
+        });
+        at_ms = at_ms.max(assigned_at_ms) + random.random_range(15_000..120_000_u64);
+    }
+    let fields = [("email", format!("{id}@example.org")), ("name", name)];
+    let fields = fields.map(|(field, value)| (field.to_owned(), Attribute::Text(value)));
+    let is_refund = texts[1].contains("refund");
+    Some(ImportConversation {
+        external_id: format!("demo-{day}-{number}"),
+        contact: ImportContact {
+            id,
+            fields: fields.into(),
+        },
+        queue: Some((*queue).to_owned()),
+        agent: Some(agent.clone()),
+        started_at_ms,
+        assigned_at_ms: Some(assigned_at_ms),
+        closed_at_ms: at_ms,
+        disposition: Some(if is_refund { "refunded" } else { "answered" }.to_owned()),
+        rating: *[None, None, None, Some(5), Some(5), Some(5), Some(4), Some(2)].choose(random)?,
+        messages,
+        ..ImportConversation::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::ids::{AgentId, QueueId};
+
+    use super::*;
+
+    #[test]
+    fn history_ends_before_today_and_a_later_run_repeats_its_days() {
+        let mut personas = Personas::default();
+        for (id, name) in (1..).zip(["sales", "support", "billing"]) {
+            personas.queues.insert(QueueId(id), name.to_owned());
+            personas
+                .members
+                .insert(QueueId(id), vec![(AgentId(id), "hana".to_owned())]);
+        }
+        let (first, next) = (generate(&personas, 20_000), generate(&personas, 20_001));
+        assert!((100..=import::REQUEST_MAX_LINES).contains(&first.len()));
+        assert!(first.iter().all(|line| line.closed_at_ms < 20_000 * DAY_MS));
+        assert!(next.contains(first.last().unwrap()));
+    }
+}

@@ -1,0 +1,196 @@
+//! Tests of importing conversations, and of the repeat contacts that are found in stored history.
+
+use std::sync::atomic::Ordering;
+
+use engine::query;
+use routing::command::{Command, Principal};
+use routing::contacts::ContactUpdate;
+use routing::ids::{ConversationId, CustomerId};
+use serde_json::{Value, json};
+use testing::{API_KEY, OWN_TENANT, TestNode, supervisor};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Returns a node whose clock is correct, and the start of a UTC day about 30 days ago.
+async fn rig() -> (TestNode, u64) {
+    let (rig, now_ms) = (crate::tests::rig().await, runtime::clock::now_ms());
+    rig.node.began_ms.store(now_ms, Ordering::Relaxed);
+    (rig, (now_ms / DAY_MS - 30) * DAY_MS)
+}
+
+fn line(customer: &str, at_ms: u64) -> Value {
+    json!({
+        "external_id": format!("{customer}-{at_ms}"),
+        "contact": {"id": customer, "fields": {"name": "Ann", "email": format!("{customer}@example.org")}},
+        "queue": "support",
+        "agent": "aiko",
+        "started_at_ms": at_ms,
+        "closed_at_ms": at_ms + 60_000,
+        "rating": 4,
+        "messages": [
+            {"author": "customer", "at_ms": at_ms, "text": "Where is my parcel?"},
+            {"author": "agent", "agent": "Former Colleague", "note": true, "at_ms": at_ms + 1_000, "text": "It is late."},
+            {"author": "agent", "at_ms": at_ms + 5_000, "text": "It arrives tomorrow."},
+        ],
+    })
+}
+
+async fn import(rig: &TestNode, lines: &[Value]) -> Vec<Value> {
+    let body: Vec<String> = lines.iter().map(Value::to_string).collect();
+    let path = protocol::import::path(OWN_TENANT);
+    let request = TestNode::request("POST", &path, Some(API_KEY), Some(body.join("\n")));
+    let report = TestNode::send(&rig.admin, request).await.ok();
+    report["results"].as_array().unwrap().clone()
+}
+
+fn statuses(results: &[Value]) -> Vec<&str> {
+    results.iter().map(|line| line["status"].as_str().unwrap()).collect()
+}
+
+fn id_of(result: &Value) -> ConversationId {
+    result["conversation"].as_str().unwrap().parse().unwrap()
+}
+
+async fn admin_get(rig: &TestNode, path: &str) -> Value {
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/{path}");
+    rig.admin("GET", &path, None).await.ok()
+}
+
+async fn counts(rig: &TestNode, from_ms: u64, days: u64) -> Value {
+    let path = format!("reports?from_ms={from_ms}&until_ms={}", from_ms + days * DAY_MS);
+    admin_get(rig, &path).await["rows"][0]["counts"].clone()
+}
+
+/// Does one pass of the leader's worker over the whole feed, and returns the number of repeats that it counted.
+async fn count_repeats(rig: &TestNode) -> usize {
+    let progress = rig.node.state.read().tenant(OWN_TENANT).unwrap().repeat_progress();
+    let reader = rig.node.reader();
+    let scan = reader
+        .read(OWN_TENANT, |replica| replica.find_repeats(0))
+        .await
+        .unwrap();
+    for batch in progress.advance(scan.checked, &scan.repeats) {
+        rig.run(OWN_TENANT, Command::CountRepeats(batch));
+    }
+    scan.repeats.len()
+}
+
+#[tokio::test]
+async fn imported_conversation_is_readable_reported_and_editable() {
+    let (rig, day_ms) = rig().await;
+    let mut unknown_queue = line("bob", day_ms);
+    unknown_queue["queue"] = json!("nowhere");
+    let results = import(&rig, &[json!("text"), line("ann", day_ms), unknown_queue]).await;
+    assert_eq!(statuses(&results), ["failed", "imported", "failed"]);
+    assert!(results[2]["error"].as_str().unwrap().contains("nowhere"));
+    let id = id_of(&results[1]);
+    assert_eq!(rig.node.state.read().tenant(OWN_TENANT).unwrap().last_seq(id), None);
+
+    let path = format!("/v1/conversations/{id}");
+    let page = rig.get(&format!("{path}/entries"), &supervisor()).await.ok();
+    let entries = page["entries"].as_array().unwrap();
+    let kinds: Vec<_> = entries.iter().map(|entry| entry["content"]["kind"].clone()).collect();
+    assert_eq!(kinds, ["message", "note", "joined", "message", "closed", "rated"]);
+    assert_eq!(entries[0]["at_ms"], day_ms);
+    assert_eq!(entries[1]["content"]["api_key"], "Former Colleague");
+    let contact = rig
+        .state
+        .query(OWN_TENANT, query::Contact(CustomerId("ann".to_owned())));
+    let contact = contact.await.unwrap().unwrap();
+    assert_eq!((contact.fields.len(), contact.addresses.len()), (2, 1));
+    let counts = counts(&rig, day_ms, 1).await;
+    assert_eq!((&counts["closed"], &counts["ratings"]), (&json!(1), &json!(1)));
+
+    let feed = admin_get(&rig, "feed?types=conversation,customer").await;
+    assert_eq!(feed["events"], json!([]));
+    let feed = admin_get(&rig, "feed?types=conversation.imported").await;
+    assert_eq!(feed["events"][0]["subject"], id.to_string());
+
+    rig.post(&format!("{path}/reopen"), &supervisor(), json!({})).await.ok();
+    assert_eq!(count_repeats(&rig).await, 0, "the window has passed");
+}
+
+#[tokio::test]
+async fn repeated_import_stores_and_counts_a_conversation_once() {
+    let (rig, day_ms) = rig().await;
+    let lines = [line("ann", day_ms), line("ann", day_ms), line("bob", day_ms)];
+    let (first, second) = tokio::join!(import(&rig, &lines), import(&rig, &lines));
+    let mut both = [statuses(&first), statuses(&second)];
+    both.sort_unstable();
+    assert_eq!(both, [["exists"; 3], ["imported", "exists", "imported"]]);
+
+    rig.node.archive_now().await;
+    let rule = json!({"retention_days": 365, "channels": ["web_chat"]});
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/retention_rule/chats");
+    rig.admin("PUT", &path, Some(rule)).await.ok();
+    let mut renamed = lines[2].clone();
+    renamed["contact"]["id"] = json!("robert");
+    let again = import(&rig, &[lines[0].clone(), renamed]).await;
+    assert_eq!(statuses(&again), ["exists", "exists"]);
+    assert_eq!(id_of(&again[1]), id_of(&first[2]));
+    assert_eq!(counts(&rig, day_ms, 1).await["closed"], 2);
+
+    let erase = Command::Erase {
+        conversations: vec![id_of(&first[0])],
+        customers: Vec::new(),
+        by: Principal::Admin("root".to_owned()),
+    };
+    rig.run(OWN_TENANT, erase);
+    let results = import(&rig, &[lines[0].clone(), line("cy", day_ms - 365 * DAY_MS)]).await;
+    assert_eq!(statuses(&results), ["erased", "expired"]);
+}
+
+#[tokio::test]
+async fn long_conversation_resumes_after_an_interruption() {
+    let (rig, day_ms) = rig().await;
+    let mut long = line("ann", day_ms);
+    let message = |number| json!({"author": "customer", "at_ms": day_ms, "text": format!("{number:0>20000}")});
+    long["messages"] = (0..20).map(message).collect();
+    let lines = [long];
+    let imports = || rig.node.state.read().tenant(OWN_TENANT).unwrap().imports();
+    let interrupt = async {
+        while imports() == 0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = interrupt => {}
+        results = import(&rig, &lines) => panic!("the import was not interrupted: {results:?}"),
+    }
+
+    let results = import(&rig, &lines).await;
+    assert_eq!(statuses(&results), ["imported"]);
+    let (id, reader) = (id_of(&results[0]), rig.node.reader());
+    let stored = reader.read(OWN_TENANT, move |replica| replica.complete(id)).await;
+    let entries = stored.unwrap().unwrap().entries;
+    let links: Vec<_> = entries
+        .iter()
+        .map(|entry| (entry.seq, entry.prev_for_customer))
+        .collect();
+    assert_eq!(links, (1..=22).map(|seq| (seq, seq - 1)).collect::<Vec<_>>());
+}
+
+#[tokio::test]
+async fn repeats_are_found_in_any_order_and_across_merged_contacts() {
+    let (rig, day_ms) = rig().await;
+    let at = |customer, day: u64| line(customer, day_ms + day * DAY_MS);
+    import(&rig, &[at("ann", 2), at("ann", 20), at("bob", 25)]).await;
+    assert_eq!(count_repeats(&rig).await, 0);
+    import(&rig, &[at("ann", 0)]).await;
+    assert_eq!(count_repeats(&rig).await, 1);
+    assert_eq!(count_repeats(&rig).await, 0, "a resolution counts once");
+    assert_eq!(counts(&rig, day_ms, 1).await["repeated"], 1);
+
+    let merge = ContactUpdate::Merge {
+        other: CustomerId("bob".to_owned()),
+        merged: true,
+    };
+    let updates = vec![(CustomerId("ann".to_owned()), merge)];
+    let by = Principal::Admin("root".to_owned());
+    rig.run(OWN_TENANT, Command::UpdateContacts { updates, by });
+    assert_eq!(count_repeats(&rig).await, 1);
+    rig.waiting_conversation().await;
+    assert_eq!(count_repeats(&rig).await, 1, "a live contact follows imported history");
+    assert_eq!(counts(&rig, day_ms, 29).await["repeated"], 3);
+}

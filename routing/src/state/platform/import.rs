@@ -1,0 +1,282 @@
+//! Imports closed conversations. The command changes only a counter in the state, and emits everything else for storage.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{contacts, erasure, features};
+use crate::command::{Import, ImportSummary, ImportedConversation, ImportedEntry, Reader, TOKEN_ATTRIBUTES};
+use crate::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
+use crate::event::{CloseOutcome, Entry, EntryKind, Event, Receipt};
+use crate::features::FeatureState;
+use crate::ids::{Epoch, Millis, Seq};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::settings::Classification;
+use crate::state::conversation::start::{NewConversation, new_conversation_row};
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::{Conversation, Stage};
+use crate::state::rows::tenant::Tenant;
+use crate::state::{report, validate};
+
+impl Tenant {
+    /// Returns the number of [`Import`] batches that have been applied.
+    pub fn imports(&self) -> u64 {
+        self.stored.imports
+    }
+}
+
+pub(crate) fn import(d: &mut Draft<'_>, batch: &Import) -> Result<Receipt, Rejection> {
+    validate::staff(d, &batch.by)?;
+    erasure::has_keys(d)?;
+    let (expected, current) = (batch.expected, d.stored().imports);
+    if expected != current {
+        return Err(Rejection::StaleVersion { expected, current });
+    }
+    let count = batch.conversations.len();
+    validate::at_most("number of conversations", count, limits::IMPORT_BATCH_MAX)?;
+    let (mut complete, mut rows, mut transcripts) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for part in &batch.conversations {
+        validate_import(part, d.at_ms)?;
+        let (id, keys) = (part.id, d.base().keys());
+        let is_contact_erased = |summary: &ImportSummary| keys.was_erased(&summary.customer);
+        if keys.is_erased(id) || part.summary.as_ref().is_some_and(is_contact_erased) {
+            return Err(validate::invalid("conversation", "was erased"));
+        }
+        if d.conversation(id).is_ok() || complete.contains(&id) {
+            let what = format!("conversation {id}");
+            return Err(Rejection::AlreadyExists { what });
+        }
+        let mut transcript = Transcript::of(part);
+        let Some(summary) = &part.summary else {
+            d.emit(Event::Imported {
+                entries: transcript.entries,
+                closed: None,
+                feedback: None,
+            });
+            continue;
+        };
+        for update in &summary.contact {
+            d.emit(Event::ContactImported(Arc::new(ContactUpdateRecord {
+                customer: summary.customer.clone(),
+                at_ms: d.at_ms,
+                by: batch.by.clone(),
+                update: update.clone(),
+            })));
+        }
+        let feedback = transcript.finish(summary);
+        rows.push((closed_row(d, &transcript, summary), summary.first_reply_at_ms));
+        transcripts.push((transcript.entries, feedback));
+        complete.insert(id);
+    }
+    let measured = report::measure_past(d.stored(), &mut rows);
+    for ((row, _), (entries, feedback)) in rows.iter().zip(transcripts) {
+        d.emit(Event::Imported {
+            entries,
+            closed: Some(Box::new(row.to_closed(Vec::new()))),
+            feedback,
+        });
+    }
+    measured.into_iter().for_each(|event| d.emit(event));
+    d.changes.imports = Some(current + 1);
+    Ok(d.receipt())
+}
+
+/// The entries of one part of an imported conversation.
+struct Transcript<'a> {
+    part: &'a ImportedConversation,
+    entries: Vec<Entry>,
+    last_seq: Seq,
+    last_seq_for_customer: Seq,
+}
+
+impl<'a> Transcript<'a> {
+    fn of(part: &'a ImportedConversation) -> Self {
+        let mut transcript = Self {
+            part,
+            entries: Vec::with_capacity(part.entries.len() + 2),
+            last_seq: part.last_seq,
+            last_seq_for_customer: part.last_seq_for_customer,
+        };
+        for (at_ms, entry) in &part.entries {
+            let kind = match entry.clone() {
+                ImportedEntry::Message { author, body } => EntryKind::Message { author, body },
+                ImportedEntry::Note { by, body } => EntryKind::Note { by, body },
+                ImportedEntry::Joined(agent) => EntryKind::Joined { agent },
+            };
+            transcript.append(*at_ms, kind);
+        }
+        transcript
+    }
+
+    fn append(&mut self, at_ms: Millis, kind: EntryKind) {
+        let prev_for_customer = self.last_seq_for_customer;
+        self.last_seq += 1;
+        if kind.for_customer() {
+            self.last_seq_for_customer = self.last_seq;
+        }
+        self.entries.push(Entry {
+            conversation: self.part.id,
+            seq: self.last_seq,
+            prev_for_customer,
+            at_ms,
+            kind,
+        });
+    }
+
+    /// Appends the entries that close and rate the conversation, and returns the rating as feedback.
+    fn finish(&mut self, summary: &ImportSummary) -> Option<Box<(Seq, Feedback)>> {
+        let outcome = outcome(summary);
+        self.append(summary.closed_at_ms, EntryKind::Closed { outcome });
+        let (rating, comment) = summary.rating.clone()?;
+        let kind = FeedbackKind::Survey {
+            survey: None,
+            rating: Some(rating),
+            nps: None,
+            comments: comment
+                .iter()
+                .map(|text| ("comment".to_owned(), text.clone()))
+                .collect(),
+        };
+        self.append(summary.closed_at_ms, EntryKind::Rated { rating, comment });
+        let feedback = Feedback {
+            conversation: self.part.id,
+            agent: summary.agent,
+            kind,
+        };
+        Some(Box::new((self.last_seq, feedback)))
+    }
+}
+
+fn outcome(summary: &ImportSummary) -> CloseOutcome {
+    let is_answered_call = summary.channel.is_spoken() && summary.assigned_at_ms.is_some();
+    match is_answered_call || summary.first_reply_at_ms.is_some() {
+        true => CloseOutcome::Answered,
+        false => CloseOutcome::Canceled,
+    }
+}
+
+/// Builds the row that the conversation would have if it had taken place here.
+fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSummary) -> Conversation {
+    let new = NewConversation {
+        id: transcript.part.id,
+        channel: &summary.channel,
+        customer: &summary.customer,
+        attributes: &summary.attributes,
+        tags: &summary.tags,
+        classification: &Classification {
+            priority: summary.priority,
+            ..Classification::default()
+        },
+        schedule: None,
+        callback: None,
+        recipient: None,
+    };
+    let (started_at_ms, closed_at_ms) = (transcript.part.started_at_ms(), summary.closed_at_ms);
+    let mut row = Conversation {
+        queue: summary.queue,
+        entered: summary.queue,
+        stage: Stage::Closed { until_ms: closed_at_ms },
+        epoch: Epoch(1),
+        left_at_ms: Some(closed_at_ms),
+        answered: summary.assigned_at_ms.is_some(),
+        replied: outcome(summary) == CloseOutcome::Answered,
+        resolved: summary.resolved,
+        started_at_ms,
+        since_ms: started_at_ms,
+        waiting_since_ms: started_at_ms,
+        queue_since_ms: started_at_ms,
+        last_seq: transcript.last_seq,
+        last_seq_for_customer: transcript.last_seq_for_customer,
+        ..new_conversation_row(d, &new)
+    };
+    row.offers.last_agent = summary.agent;
+    row.notes.disposition = summary.disposition.clone().map(Arc::new);
+    // Otherwise a channel would forward the replies as unread once the conversation is restored.
+    row.notes
+        .read
+        .push((Reader::Customer, transcript.last_seq_for_customer));
+    row.service.answered_at_ms = summary.assigned_at_ms;
+    row.service.ended_at_ms = Some(closed_at_ms);
+    row.service.outcome = Some(outcome(summary));
+    row.service.served_ms = summary.assigned_at_ms.map_or(0, |at_ms| closed_at_ms - at_ms);
+    let extras = row.extras_mut();
+    extras.rating = summary.rating.as_ref().map(|(rating, _)| *rating);
+    extras.features = tagged(summary).into();
+    row.compact();
+    row
+}
+
+fn tagged(summary: &ImportSummary) -> FeatureState {
+    FeatureState {
+        tags: summary.tags.clone(),
+        ..FeatureState::default()
+    }
+}
+
+/// Checks everything about an imported conversation that does not depend on the tenant.
+///
+/// # Errors
+/// Returns the first limit that is exceeded, or the first time that is out of order or later than `now_ms`.
+pub fn validate_import(part: &ImportedConversation, now_ms: Millis) -> Result<(), Rejection> {
+    validate::within("last_seq", part.last_seq, u32::MAX.into())?;
+    validate::within("last_seq_for_customer", part.last_seq_for_customer, part.last_seq)?;
+    let started_at_ms = part.started_at_ms();
+    let end_ms = part.summary.as_ref().map_or(now_ms, |summary| summary.closed_at_ms);
+    if !(started_at_ms..=now_ms).contains(&end_ms) {
+        let why = "must not be before `started_at_ms` or in the future";
+        return Err(validate::invalid("closed_at_ms", why));
+    }
+    if let Some(summary) = &part.summary {
+        validate_summary(summary, started_at_ms)?;
+    }
+    let mut previous_ms = started_at_ms;
+    for (at_ms, entry) in &part.entries {
+        if !(previous_ms..=end_ms).contains(at_ms) {
+            let why = "must be in order, between `started_at_ms` and `closed_at_ms`";
+            return Err(validate::invalid("messages", why));
+        }
+        previous_ms = *at_ms;
+        if let ImportedEntry::Message { body, .. } | ImportedEntry::Note { body, .. } = entry {
+            validate::body(body)?;
+        }
+    }
+    Ok(())
+}
+
+fn validate_summary(summary: &ImportSummary, started_at_ms: Millis) -> Result<(), Rejection> {
+    let times = [
+        Some(started_at_ms),
+        summary.assigned_at_ms,
+        summary.first_reply_at_ms,
+        Some(summary.closed_at_ms),
+    ];
+    let is_unassigned_reply = summary.first_reply_at_ms.is_some() && summary.assigned_at_ms.is_none();
+    if is_unassigned_reply || !times.into_iter().flatten().is_sorted() {
+        let why = "the start, the assignment, the first reply and the close must be in this order";
+        return Err(validate::invalid("times", why));
+    }
+    validate::customer(&summary.customer)?;
+    validate::channel(&summary.channel)?;
+    validate::priority(summary.priority)?;
+    if let Some(disposition) = &summary.disposition {
+        validate::name("disposition", disposition)?;
+    }
+    features::check(&tagged(summary))?;
+    validate::attributes(&summary.attributes)?;
+    if summary.attributes.keys().any(|name| name.starts_with(TOKEN_ATTRIBUTES)) {
+        return Err(validate::invalid("attributes", "only a token can set `token.` names"));
+    }
+    if let Some((rating, comment)) = &summary.rating {
+        if !(1..=limits::RATING_MAX).contains(rating) {
+            return Err(validate::invalid("rating", "must be between 1 and 5"));
+        }
+        let bytes = comment.as_ref().map_or(0, String::len);
+        validate::length("rating comment", bytes, limits::REMARK_MAX_BYTES)?;
+    }
+    summary.contact.iter().try_for_each(|update| match update {
+        ContactUpdate::Fields(_) | ContactUpdate::Address { theirs: true, .. } => {
+            contacts::validate_update(&summary.customer, update)
+        }
+        _ => Err(validate::invalid("contact", "can only add fields and addresses")),
+    })
+}

@@ -41,7 +41,7 @@ async fn wait_for_repeats(nodes: &Nodes, day_ms: u64, repeated: u64, patience: D
     );
     loop {
         let report = nodes.admin(Method::GET, &path, None).await;
-        let count = |name: &str| report["rows"][0]["counts"][name].as_u64().unwrap();
+        let count = |name: &str| report["rows"][0][name].as_u64().unwrap();
         if count("repeated") >= repeated {
             return (count("closed"), count("repeated"));
         }

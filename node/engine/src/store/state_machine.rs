@@ -243,7 +243,7 @@ impl RowWriter<'_> {
                     closed,
                     feedback,
                 } => {
-                    entries.iter().for_each(|entry| self.entry(tenant, entry));
+                    entries.iter().for_each(|entry| self.entry(tenant, entry, None));
                     if let Some((seq, feedback)) = feedback.as_deref() {
                         let sealed = self.encrypt(tenant, KeyPath::conversation(feedback.conversation), feedback);
                         self.put(FEEDBACK, feedback_key(tenant, (feedback.conversation, *seq)), sealed);

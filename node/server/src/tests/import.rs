@@ -58,7 +58,7 @@ async fn admin_get(rig: &TestNode, path: &str) -> Value {
 
 async fn counts(rig: &TestNode, from_ms: u64, days: u64) -> Value {
     let path = format!("reports?from_ms={from_ms}&until_ms={}", from_ms + days * DAY_MS);
-    admin_get(rig, &path).await["rows"][0]["counts"].clone()
+    admin_get(rig, &path).await["rows"][0].clone()
 }
 
 /// Does one pass of the leader's worker over the whole feed, and returns the number of repeats that it counted.
@@ -119,7 +119,7 @@ async fn repeated_import_stores_and_counts_a_conversation_once() {
     both.sort_unstable();
     assert_eq!(both, [["exists"; 3], ["imported", "exists", "imported"]]);
 
-    rig.node.archive_now().await;
+    rig.archive_now().await;
     let rule = json!({"retention_days": 365, "channels": ["web_chat"]});
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/retention_rule/chats");
     rig.admin("PUT", &path, Some(rule)).await.ok();

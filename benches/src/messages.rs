@@ -116,7 +116,7 @@ pub(crate) fn run(args: &MessagesArgs) -> Result<bool> {
 }
 
 /// Returns the path of the `kaiwa` binary: `named` if given, otherwise the one in this program's directory.
-fn binary(named: Option<&Path>) -> Result<PathBuf> {
+pub(crate) fn binary(named: Option<&Path>) -> Result<PathBuf> {
     let binary = match named {
         Some(binary) => binary.to_owned(),
         None => std::env::current_exe()?.with_file_name("kaiwa"),

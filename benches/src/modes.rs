@@ -9,6 +9,7 @@ mod connect_storm;
 mod drain;
 mod fan_out;
 mod fault;
+mod history;
 mod page;
 mod pairs;
 mod raw;
@@ -60,6 +61,8 @@ pub(crate) enum Mode {
     /// Check that messages from external messaging providers and email are stored exactly once, despite redeliveries
     /// and a leader failure
     Channels(channels::ChannelsArgs),
+    /// Measure how disk, memory, search, reports and recovery depend on the number of closed conversations
+    History(history::HistoryArgs),
     /// Open a subset of the connections for connect-storm, which starts this command as a subprocess (internal)
     #[command(hide = true)]
     ConnectStormShare,
@@ -81,6 +84,7 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
         Mode::Abuse(args) => abuse::run(args),
         Mode::Webhooks(args) => webhooks::run(args),
         Mode::Channels(args) => channels::run(args),
+        Mode::History(args) => history::run(args),
         Mode::ConnectStormShare => connect_storm::share::run(),
     }
 }

@@ -387,10 +387,21 @@ impl Suites<'_> {
             Extracted("nats-server", "nats-server"),
             PyPi("nats-py==2.17.0"),
         ];
+        // The runs are too small to measure anything. They check that every step completes with the right result.
+        let bench = |arguments: &str| {
+            Step::program(self.workspace.target("debug/kaiwa-bench"))
+                .args("history --strict --agents 20 --messages 4 --for 2s".split(' '))
+                .args(arguments.split(' '))
+        };
+        let runs = [
+            bench("100"),
+            bench("600 --fill import --steps fill,storage,search,intraday,year,contacts --per-agent 3 --contacts 300"),
+        ];
         vec![
             opensearch(),
             stream("nats").needs(&nats),
             stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
+            Check::new("history-bench", runs).after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench")),
         ]
     }
 

@@ -15,11 +15,11 @@ const MARK: RGBColor = RGBColor(180, 40, 60);
 /// A rendered SVG chart and its title.
 #[derive(Debug)]
 pub(super) struct Chart {
-    title: &'static str,
-    svg: String,
+    pub title: &'static str,
+    pub svg: String,
 }
 
-fn failed(error: impl std::fmt::Display) -> anyhow::Error {
+pub(super) fn failed(error: impl std::fmt::Display) -> anyhow::Error {
     anyhow!("failed to draw a chart: {error}")
 }
 

@@ -70,6 +70,21 @@ fn moment(unix_s: u64) -> String {
 
 /// Describes the current machine, build and cluster. `load_before` is the load average from before the run.
 pub(crate) fn look(stage: &RunFixture, place: &TargetCluster, load_before: String) -> Environment {
+    let path = match place {
+        TargetCluster::Own { binary, .. } => Some(binary.as_path()),
+        TargetCluster::Target { .. } => None,
+    };
+    describe(path, stage.data.as_deref(), stage.urls.clone(), load_before)
+}
+
+/// Like [`look`], for a cluster without a [`RunFixture`]. The paths of the nodes' binary and data are `None` if the
+/// cluster is external.
+pub(crate) fn describe(
+    path: Option<&Path>,
+    data: Option<&Path>,
+    nodes: Vec<String>,
+    load_before: String,
+) -> Environment {
     let memory = line_of("/proc/meminfo", "MemTotal").unwrap_or_default();
     let memory_kib: f64 = memory
         .split_whitespace()
@@ -83,14 +98,11 @@ pub(crate) fn look(stage: &RunFixture, place: &TargetCluster, load_before: Strin
         cores: std::thread::available_parallelism().map_or(0, usize::from),
         memory_gib: memory_kib / 1024.0 / 1024.0,
         kernel: release.trim().to_owned(),
-        file_system: stage.data.as_deref().map_or_else(|| "unknown".to_owned(), file_system),
+        file_system: data.map_or_else(|| "unknown".to_owned(), file_system),
         commit: commit(),
         build: build(),
-        binary: match place {
-            TargetCluster::Own { binary: path, .. } => binary(path),
-            TargetCluster::Target { .. } => "unknown (external cluster)".to_owned(),
-        },
-        nodes: stage.urls.clone(),
+        binary: path.map_or_else(|| "unknown (external cluster)".to_owned(), binary),
+        nodes,
         load_before,
         load_after: load_average(),
     }

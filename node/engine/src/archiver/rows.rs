@@ -20,7 +20,8 @@ use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
 use crate::store::tables::{
-    CLOSED, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, REPLACEMENTS, conversation_key, customer_number, visit_key,
+    CLOSED, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS, conversation_key, customer_number, mark_id,
+    visit_key,
 };
 
 /// The tables that a segment replaces. [`CLOSED`] is last, because its rows lead the next run to the others.
@@ -173,10 +174,11 @@ impl RowRemoval<'_> {
     /// Removes the rows of erased contacts, and the references to erased conversations. This reads all of the tenant's
     /// contact rows. Returns `false` if a backup interrupted it.
     fn references(&self) -> Result<bool, EngineError> {
-        let keys = self.replica.with_tenant(|of| of.keys().clone())?;
+        let (keys, window_ms) = self.replica.with_tenant(|of| (of.keys().clone(), of.fcr_window_ms()))?;
         let is_copy_erased =
             |key: &[u8]| Ok(number_at(key, 32).is_some_and(|copy| keys.is_erased(ConversationId(copy))));
         Ok(self.sweep(DERIVED, is_copy_erased)?
+            && self.sweep(MARKS, |key| Ok(is_mark_unused(&keys, key, window_ms)))?
             && self.sweep(CUSTOMERS, |key| self.is_contact_row_erased(&keys, key))?)
     }
 
@@ -235,4 +237,15 @@ impl RowRemoval<'_> {
         }
         Ok(true)
     }
+}
+
+/// Returns whether a mark's contact is erased, or the default retention rule has purged the time until which a repeat
+/// contact could follow it.
+fn is_mark_unused(keys: &Keys, key: &[u8], window_ms: u64) -> bool {
+    // The key has only the first half of the customer's number, which is all that the path of their key depends on.
+    let customer = number_at(key, 16).map(routing::keys::CustomerNumber);
+    customer.and_then(|customer| mark_id(customer, key)).is_some_and(|id| {
+        let last_repeat = ConversationId(u128::from(id.at_ms.saturating_add(window_ms)) << 80);
+        keys.is_erased(last_repeat) || (keys.any() && keys.key(KeyPath::customer(id.customer)).is_none())
+    })
 }

@@ -35,7 +35,7 @@ use crate::raft::{SnapshotMeta, StoredMembership, Vote, all_voters};
 use crate::shards::Shards;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::{self, RowStore, flushed};
+use crate::storage::{self, RowPin, RowStore, flushed};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
@@ -109,12 +109,16 @@ impl Shards {
         let cluster = self.cluster_id().ok_or(BackupError::NoReplica(shard))?;
         let acknowledged = self.read_barrier(shard, BARRIER).await?;
         let no_snapshot = |why: String| BackupError::NoSnapshot(shard, why);
-        let snapshot = replica.fresh_snapshot(acknowledged).await.map_err(no_snapshot)?;
+        let pin = self.rows().pin(shard).map_err(|error| no_snapshot(error.to_string()))?;
+        // A follower can be ahead of the read index, and may have replaced or removed rows that an older state needs.
+        let at_least = acknowledged.max(pin.first_index()).max(replica.mark.borrow().index);
+        let snapshot = replica.fresh_snapshot(at_least).await.map_err(no_snapshot)?;
         let SnapshotFile::Stored { position } = snapshot.snapshot else {
             return Err(no_snapshot("the snapshot was not written to disk".to_owned()));
         };
         let content = replica.links.snapshots.open(position);
         let content = content.map_err(|error| no_snapshot(error.to_string()))?;
+        pin.narrow(after, position.index);
         let about = BackupInfo {
             cluster,
             shard,
@@ -130,7 +134,7 @@ impl Shards {
                     .blocking_send(Ok(piece))
                     .map_err(|_| io::ErrorKind::BrokenPipe.into())
             };
-            if let Err(error) = write_all(&*rows, format, &told, content, &mut give) {
+            if let Err(error) = write_all(&*rows, pin, format, &told, content, &mut give) {
                 // The receiver may have been dropped.
                 let _ = pieces.blocking_send(Err(error));
             }
@@ -141,6 +145,7 @@ impl Shards {
 
 fn write_all(
     rows: &dyn RowStore,
+    pin: RowPin,
     format: u16,
     about: &BackupInfo,
     mut content: Box<dyn Read + Send>,
@@ -159,6 +164,7 @@ fn write_all(
             None => break,
         }
     }
+    pin.finish(|page| give(piece(ROWS, &page)))?;
     loop {
         let mut chunk = Vec::new();
         (&mut content)
@@ -417,7 +423,7 @@ fn restore_shard(
             );
             return Err(RestoreError::Invalid(why));
         }
-        // Only a stream that overlaps the previous one can repeat a row.
+        // Only a stream that overlaps the previous one can hold an older version of a row.
         let import = |page: &[u8]| match about.after == before {
             true => rows.import_newer(shard, page),
             false => rows.import(shard, page),

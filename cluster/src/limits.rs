@@ -89,6 +89,8 @@ pub const ROW_KEY_MAX_BYTES: usize = 1 << 10;
 /// Maximum total size of the rows waiting to be written to the row store, in bytes. Beyond this limit,
 /// `RowStore::write` blocks.
 pub const ROWS_PENDING_MAX_BYTES: usize = 64 << 20;
+/// Maximum total size of the overwritten rows that one backup keeps in memory, in bytes. Beyond it, the backup fails.
+pub const ROWS_PINNED_MAX_BYTES: usize = 256 << 20;
 /// The `nice` value of the row store's writer thread. Writes do not wait for this thread unless its queue is full.
 pub const ROWS_WRITER_NICE: i32 = 5;
 /// Maximum size of one write batch of the row store, in runs. A run is a group of consecutive rows stored as one value.

@@ -96,6 +96,9 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
         let log = (environment.open_log)(shard)?;
         let state = log.state()?;
         let last = state.last.max(newest).unwrap_or_default();
+        // A power loss or an interrupted transfer can leave rows of entries that this log lacks. New entries reuse
+        // their indexes and keys.
+        environment.rows.discard_after(shard, last.index)?;
         let voted = state.vote.as_deref().map(term_of_vote).transpose()?.unwrap_or(0);
         let term = voted.max(last.term) + 1;
         let alone = Payload::Membership(all_voters(&nodes)?);

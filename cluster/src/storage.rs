@@ -14,11 +14,13 @@ pub(crate) mod durable_file;
 pub(crate) mod flush_times;
 mod instruments;
 pub mod log;
+mod pin;
 pub mod rows;
 mod rows_codec;
 pub mod simulated;
 pub mod snapshot;
 
+pub use pin::RowPin;
 pub(crate) use rows_codec::{rows_newer_than, rows_that};
 
 use std::io;
@@ -333,6 +335,24 @@ pub trait RowStore: Send + Sync + 'static {
         cursor: Option<Vec<u8>>,
         max_bytes: usize,
     ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)>;
+    /// Starts to keep the versions of `shard`'s rows that later writes replace, which [`Self::export`] skips. By
+    /// default, nothing is kept.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store has stopped.
+    fn pin(&self, _shard: ShardId) -> io::Result<RowPin> {
+        Ok(RowPin::default())
+    }
+    /// Durably removes what `shard` wrote or imported for log indexes after `index`, so that other entries can take
+    /// those indexes. The replica must be closed. By default, nothing is removed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a read, write or sync fails, or if the store has stopped.
+    fn discard_after(&self, _shard: ShardId, _index: u64) -> io::Result<()> {
+        Ok(())
+    }
     /// Imports a page from [`Self::export`]. Call [`Self::barrier`] with the snapshot's index to make it durable.
     ///
     /// # Errors

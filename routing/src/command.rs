@@ -975,6 +975,12 @@ pub enum Command {
         /// rejected once this is [`crate::limits::EVICT_AFTER_MS`] in the past, because the record may then be stale.
         read_at_ms: Millis,
     },
+    /// Lets a customer go on without an evicted conversation that cannot be read from the archive. Their messages then
+    /// start a new conversation instead of reopening it. Duplicates of its messages and commands still need a restore.
+    SkipRestore {
+        /// The evicted conversation.
+        conversation: ConversationId,
+    },
     /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
 

@@ -479,6 +479,7 @@ fn decide(
             features,
             read_at_ms,
         } => eviction::restore(d, *conversation, (record, attributes, features), *read_at_ms),
+        Command::SkipRestore { conversation } => Ok(eviction::skip_restore(d, *conversation)),
         Command::CustomerLeft { conversation } => start::customer_left(d, *conversation),
         Command::CustomerReturned { conversation } => start::customer_returned(d, *conversation),
         Command::OverrideConversation {
@@ -783,7 +784,13 @@ impl Tenant {
     /// Returns the original receipt if a command with this idempotency key was already applied.
     fn answer(&self, key: &IdempotencyKey, command: &Command, at_ms: Millis) -> Result<Option<Receipt>, Rejection> {
         match self.stored.windows.get(&(key.principal.clone(), key.instance)) {
-            Some(window) => window.answer(key.number, || CommandFingerprint::of(command)),
+            Some(window) => match window.answer(key.number, || CommandFingerprint::of(command))? {
+                // The window may have started over after a skipped restore.
+                None if key.number < window.newest() && self.is_skipped_retry(key, at_ms) => {
+                    Err(Rejection::TooOld { number: key.number })
+                }
+                answer => Ok(answer),
+            },
             None => match self.evicted_with_window(key, at_ms) {
                 Some(conversation) => Err(Rejection::Evicted { conversation, at_ms }),
                 None => Ok(None),

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! sled's cost depends on the number of keys rather than their size. Consecutive rows are therefore collected into a
-//! run (see [`RUN_TABLES_FROM`](crate::state_machine::RUN_TABLES_FROM)) and stored under the first row's key.
+//! run (see [`RUN_TABLES_FROM`]) and stored under the first row's key.
 //!
 //! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
 //! kept small and segments large, because sled's blob files are never synced.
@@ -35,11 +35,12 @@ use parking_lot::{Condvar, Mutex, RwLock};
 pub(crate) use self::reopen::ReopenedRows;
 use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
+use super::pin::{Pins, RowPin};
 use super::rows_codec::{self, ExportPage};
 use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
 use crate::scheduling::block_in_place;
-use crate::state_machine::{Row, ShardId};
+use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 
 /// A [`RowStore`] backed by a sled database.
 pub struct SledRows {
@@ -76,6 +77,8 @@ struct Shared {
     queue: Mutex<Queue>,
     /// Held while a batch is applied to sled, so that an eviction sees no row change under it.
     writing: Mutex<()>,
+    /// Read-locked throughout a write, so that each write either precedes a pin or is seen by it.
+    pins: RwLock<Pins>,
     /// Signals that the writer has work or should stop.
     work: Condvar,
     /// Tells the writer thread to write the current batch now instead of waiting for more rows.
@@ -381,6 +384,15 @@ fn run_sled<T>(act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
 impl RowStore for SledRows {
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
         rows.iter().try_for_each(rows_codec::check)?;
+        let pins = self.shared.pins.read();
+        if pins.has(shard) {
+            for row in rows.iter().filter(|row| row.table < RUN_TABLES_FROM) {
+                let key = rows_codec::row_key(shard, row.table, &row.key);
+                if let Some(stored) = self.shared.stored(&key)? {
+                    pins.keep(shard, &key, index, &stored);
+                }
+            }
+        }
         self.shared.enqueue(shard, Some(index), |batch| {
             let mut key = Vec::new();
             for row in &rows {
@@ -485,7 +497,22 @@ impl RowStore for SledRows {
         }
     }
 
+    fn pin(&self, shard: ShardId) -> io::Result<RowPin> {
+        self.shared.fail_stop.check()?;
+        let mut pins = block_in_place(|| self.shared.pins.write());
+        let first_index = self.shared.queue.lock().applied_queued.get(&shard).copied();
+        Ok(pins.add(shard, first_index.unwrap_or(0)))
+    }
+
+    fn discard_after(&self, shard: ShardId, index: u64) -> io::Result<()> {
+        evict::discard_after(&self.shared, shard, index)
+    }
+
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        self.shared
+            .pins
+            .read()
+            .fail(Some(shard), "the replica received a snapshot");
         let rows = rows_codec::read_export(shard, exported)?;
         let keys = || rows.iter().map(|(key, _)| key);
         // On a new replica, one lookup for the page replaces one for each row.
@@ -526,6 +553,10 @@ impl RowStore for SledRows {
 
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         let shared = &self.shared;
+        shared
+            .pins
+            .read()
+            .fail(Some(shard), "the replica was removed or rebuilt");
         shared.wait_until_written()?;
         // Remove the index first. Rows without an index are harmless, but an index without its rows is not.
         shared.with_sled("kv_clear", |db| db.remove(rows_codec::applied_key(shard)))?;
@@ -649,6 +680,7 @@ impl RowStore for SledRows {
 impl Drop for SledRows {
     /// Waits for the writer to finish the queued batches.
     fn drop(&mut self) {
+        self.shared.pins.read().fail(None, "the row store was closed");
         self.shared.queue.lock().is_closing = true;
         self.shared.work.notify_all();
         self.shared.hurry.notify_all();

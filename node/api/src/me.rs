@@ -3,7 +3,8 @@
 use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
-use engine::query::{self, ConversationFilter, is_full};
+use engine::query::{self, is_full};
+use engine::service::reads::recent_conversations;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
@@ -62,12 +63,8 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
             (Some(record), stream.desk)
         }
         (None, Some(customer)) => {
-            let question = query::Conversations {
-                filter: ConversationFilter::RecentOfCustomer(customer.clone()),
-                after: None,
-                limit: CUSTOMER_CONVERSATIONS_MAX,
-            };
-            (None, state.query(identity.tenant, question).await?)
+            let views = recent_conversations(&state, identity.tenant, customer, CUSTOMER_CONVERSATIONS_MAX);
+            (None, views.await?)
         }
         (None, None) => (None, Vec::new()),
     };

@@ -223,6 +223,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Redact(_)
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }
+        | Command::SkipRestore { .. }
         | Command::CountRepeats(_)
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }

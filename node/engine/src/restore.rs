@@ -1,8 +1,10 @@
 //! Repeats a command that needs an evicted conversation, after restoring that conversation from storage.
 
+use std::time::Duration;
+
 use routing::channels::{DeliveryStatus, SentMessage};
 use routing::command::Command;
-use routing::event::Receipt;
+use routing::event::{ClosedConversation, Receipt};
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
@@ -13,11 +15,34 @@ use crate::query;
 /// The maximum number of restores for one command. Identifying a visitor needs one per recent conversation. Restored
 /// conversations stay in memory for a while, so the caller's retry continues where this limit stopped.
 const RESTORES_MAX: usize = 64;
+/// How long a customer waits for a stored conversation that they can do without. Providers time out after about 10 s.
+const OPTIONAL_READ_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Returns whether a read failed because of the archive.
+fn is_archive_failure(error: &EngineError) -> bool {
+    matches!(
+        error,
+        EngineError::ArchiveUnavailable(_) | EngineError::ArchiveBusy | EngineError::ArchiveCorrupt(_)
+    )
+}
+
+/// Runs a read that a customer can do without. The inner error is a failure of the archive, or a timeout.
+pub(crate) async fn optional_read<T>(
+    read: impl Future<Output = Result<T, EngineError>>,
+) -> Result<Result<T, EngineError>, EngineError> {
+    match tokio::time::timeout(OPTIONAL_READ_TIMEOUT, read).await {
+        Ok(Err(error)) if !is_archive_failure(&error) => Err(error),
+        Ok(result) => Ok(result),
+        Err(_) => Ok(Err(EngineError::ArchiveBusy)),
+    }
+}
 
 /// What must be remembered of a command in order to complete it if its conversation is not in memory.
 #[derive(Debug)]
 pub struct Restorer {
     delivery: Option<Box<(SentMessage, DeliveryStatus)>>,
+    /// Whether the command brings a customer in, and so must not depend on the archive.
+    may_skip: bool,
 }
 
 impl Restorer {
@@ -27,7 +52,11 @@ impl Restorer {
             Command::UpdateDelivery { sent, status } => Some(Box::new((sent.clone(), status.clone()))),
             _ => None,
         };
-        Self { delivery }
+        let may_skip = matches!(
+            command,
+            Command::StartConversation { .. } | Command::Receive { .. } | Command::Identify { .. }
+        );
+        Self { delivery, may_skip }
     }
 
     /// Returns whether [`Self::finish`] has anything to do after the command ended with `result`.
@@ -49,18 +78,40 @@ impl Restorer {
     where
         F: Future<Output = Result<Receipt, EngineError>>,
     {
-        let mut restores = 0;
+        let (mut restores, mut skipped) = (0, None::<(ConversationId, EngineError)>);
         while let Err(EngineError::Rejected(Rejection::Evicted { conversation, at_ms })) = result {
             if restores == RESTORES_MAX {
                 return Err(EngineError::Overloaded { retry_after_ms: 100 });
             }
             restores += 1;
-            if !restore(core, tenant, conversation, at_ms).await? {
+            if let Some((_, error)) = skipped.take_if(|(id, _)| *id == conversation) {
+                // The command is probably a duplicate, which only the stored conversation can tell.
+                return Err(error);
+            }
+            let read = core.query(tenant, query::StoredConversation(conversation));
+            let stored = match self.may_skip {
+                true => optional_read(read).await?,
+                false => Ok(read.await?),
+            };
+            let stored = match stored {
+                Ok(stored) => stored,
+                Err(error) => {
+                    tracing::warn!(%tenant, %conversation, %error, "continuing without an archived conversation");
+                    core.command(tenant, None, Command::SkipRestore { conversation })
+                        .await?;
+                    runtime::metrics::conversation_restore_skipped();
+                    skipped = Some((conversation, error));
+                    result = repeat().await;
+                    continue;
+                }
+            };
+            let Some(closed) = stored else {
                 return Err(EngineError::Rejected(match self.delivery {
                     Some(_) => Rejection::NothingOutstanding,
                     None => Rejection::UnknownConversation(conversation),
                 }));
-            }
+            };
+            restore(core, tenant, closed, at_ms).await?;
             result = repeat().await;
         }
         let is_unmatched = matches!(
@@ -83,16 +134,13 @@ impl Restorer {
     }
 }
 
-/// Tries to restore a conversation that was not in memory at `at_ms`. Returns `false` if it is not stored either.
+/// Tries to restore a conversation that was not in memory at `at_ms`.
 async fn restore(
     core: &dyn CommandExecutor,
     tenant: TenantId,
-    conversation: ConversationId,
+    closed: ClosedConversation,
     at_ms: Millis,
-) -> Result<bool, EngineError> {
-    let Some(closed) = core.query(tenant, query::StoredConversation(conversation)).await? else {
-        return Ok(false);
-    };
+) -> Result<(), EngineError> {
     match core.command(tenant, None, closed.into_restore(at_ms)).await {
         Ok(_) => runtime::metrics::conversation_restored(),
         // The repeated command shows whether the conversation is still missing.
@@ -102,5 +150,5 @@ async fn restore(
         ) => {}
         Err(error) => return Err(error),
     }
-    Ok(true)
+    Ok(())
 }

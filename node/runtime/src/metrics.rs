@@ -351,6 +351,11 @@ pub fn repeat_contacts(count: usize) {
     counter!("kaiwa_repeat_contacts_total").increment(count as u64);
 }
 
+/// Counts a customer's command that went on without a conversation, because the archive could not be read.
+pub fn conversation_restore_skipped() {
+    counter!("kaiwa_conversation_restores_skipped_total").increment(1);
+}
+
 /// Counts a virus scan: `clean`, `infected` or `unavailable`.
 pub fn file_scanned(outcome: &'static str) {
     counter!("kaiwa_files_scanned_total", "outcome" => outcome).increment(1);

@@ -183,6 +183,11 @@ impl Window {
         }
     }
 
+    /// Returns the highest command number that has a stored result.
+    pub(crate) fn newest(&self) -> u64 {
+        self.newest
+    }
+
     pub(crate) fn remember(&mut self, number: u64, receipt: &Receipt, planned: CommandFingerprint) {
         self.last_used_ms = receipt.at_ms;
         if self.count == 0 {

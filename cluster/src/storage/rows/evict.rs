@@ -5,7 +5,7 @@ use std::io;
 use super::super::{Eviction, rows_codec};
 use super::{Shared, writer};
 use crate::limits;
-use crate::state_machine::ShardId;
+use crate::state_machine::{RESERVED_TABLE, ShardId};
 
 /// The number of sled keys and prefixes to visit before the writer thread gets another turn.
 const STEP_KEYS: usize = limits::ROWS_BATCH_MAX / limits::ROWS_RUN_TYPICAL;
@@ -54,6 +54,68 @@ pub(super) fn evict(shared: &Shared, shard: ShardId, evictions: &[Eviction]) -> 
     Ok(total)
 }
 
+/// Implements [`RowStore::discard_after`](super::RowStore::discard_after).
+pub(super) fn discard_after(shared: &Shared, shard: ShardId, index: u64) -> io::Result<()> {
+    shared.wait_until_written()?;
+    let prefix = rows_codec::applied_key(shard);
+    // The index goes first. Rows without an index are harmless, but an index without its rows is not.
+    if shared.queue.lock().applied_written.get(&shard) > Some(&index) {
+        shared.with_sled("kv_write", |db| db.insert(prefix, &index.to_be_bytes()))?;
+        {
+            let mut queue = shared.queue.lock();
+            queue.applied_queued.insert(shard, index);
+            queue.applied_written.insert(shard, index);
+        }
+        shared.sync()?;
+    }
+    let mut next = Some(rows_codec::row_key(shard, 0, &[]));
+    while let Some(from) = next.take() {
+        next = shared.with_sled("kv_erase", |db| {
+            let (mut batch, mut changed, mut resume_at) = (sled::Batch::default(), 0, None);
+            for row in db.range(from..) {
+                let (key, stored) = row?;
+                if !key.starts_with(&prefix) {
+                    break;
+                }
+                if changed == STEP_KEYS {
+                    resume_at = Some(key.to_vec());
+                    break;
+                }
+                let kept = rows_up_to(&key, &stored, index)?;
+                // The record of an interrupted transfer describes rows that are discarded here.
+                if kept.is_empty() || key.get(4) == Some(&RESERVED_TABLE) {
+                    batch.remove(key);
+                    changed += 1;
+                } else if kept.len() < stored.len() {
+                    batch.insert(key, kept);
+                    changed += 1;
+                }
+            }
+            if changed > 0 {
+                writer::apply(db, batch, changed)?;
+            }
+            Ok(resume_at)
+        })?;
+    }
+    shared.sync()
+}
+
+/// Returns a sled value without the rows that were written after log index `index`.
+fn rows_up_to(key: &[u8], stored: &[u8], index: u64) -> io::Result<Vec<u8>> {
+    let mut kept = Vec::new();
+    rows_codec::each_row(key, stored, |key, row| {
+        if rows_codec::read_row(row)?.0 > index {
+            return Ok(false);
+        }
+        match rows_codec::is_in_run(key) {
+            true => rows_codec::add_to_run(&mut kept, rows_codec::split_run_key(key)?.1, [&[], row]),
+            false => kept.extend_from_slice(row),
+        }
+        Ok(true)
+    })?;
+    Ok(kept)
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -98,6 +160,22 @@ mod tests {
         assert!(indexes(&rows, 1).contains(&2));
         assert_eq!(rows.evict(SHARD, 1, &[1], 2).unwrap(), 2 * STEP_KEYS - 1);
         assert_eq!(indexes(&rows, 1), [3, 1]);
+    }
+
+    #[test]
+    fn discarded_indexes_can_be_written_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let rows = open(&dir);
+        let tables = [1, RUN_TABLES_FROM];
+        let write = |index, number| {
+            let written = tables.map(|table| row(table, 1, number));
+            rows.write(SHARD, index, written.to_vec()).unwrap();
+        };
+        (1..=4).for_each(|index| write(index, index));
+        rows.discard_after(SHARD, 2).unwrap();
+        assert_eq!(rows.durable_index(SHARD).unwrap(), 2);
+        write(3, 9);
+        assert_eq!(tables.map(|table| indexes(&rows, table)), [[1, 2, 3]; 2]);
     }
 
     #[test]

@@ -95,6 +95,7 @@ impl SledRows {
             file,
             queue: Mutex::new(queue),
             writing: Mutex::new(()),
+            pins: RwLock::default(),
             work: Condvar::new(),
             hurry: Condvar::new(),
             written: Condvar::new(),

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use super::super::RowStore;
 use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
-use crate::storage::{Eviction, RowVersion};
+use crate::storage::{Eviction, RowPin, RowVersion};
 
 /// How long to wait for calls in progress to release a failed store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -118,6 +118,14 @@ impl RowStore for ReopenedRows {
         max_bytes: usize,
     ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
         self.rows()?.export(shard, after, up_to, cursor, max_bytes)
+    }
+
+    fn pin(&self, shard: ShardId) -> io::Result<RowPin> {
+        self.rows()?.pin(shard)
+    }
+
+    fn discard_after(&self, shard: ShardId, index: u64) -> io::Result<()> {
+        self.rows()?.discard_after(shard, index)
     }
 
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {

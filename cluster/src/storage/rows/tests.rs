@@ -6,7 +6,6 @@ use rand::{Rng, SeedableRng};
 
 use super::super::StorageError;
 use super::*;
-use crate::state_machine::RUN_TABLES_FROM;
 
 const SHARD: ShardId = ShardId(3);
 
@@ -459,4 +458,38 @@ fn local_rows_are_not_exported() {
     rows.barrier(SHARD, 9).unwrap();
     assert_eq!(rows.get(SHARD, 0, b"a").unwrap(), Some(Bytes::from("1")));
     assert_eq!(export_all(&rows, 0, 9), empty);
+}
+
+#[test]
+fn pin_completes_an_export_whose_rows_are_overwritten() {
+    let (dir, other_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (rows, restored) = (open(dir.path()), open(other_dir.path()));
+    let write = |index, key: &str, value| rows.write(SHARD, index, vec![row(0, key, value)]).unwrap();
+    write(1, "a", Some("first"));
+    write(2, "b", Some("kept"));
+    let pin = rows.pin(SHARD).unwrap();
+    assert_eq!(pin.first_index(), 2);
+    write(3, "a", Some("second"));
+    write(4, "a", Some("third"));
+    pin.narrow(0, 3);
+    write(5, "a", Some("fourth"));
+    write(6, "b", None);
+    write(7, "c", Some("new"));
+    rows.barrier(SHARD, 7).unwrap();
+
+    for page in export_all(&rows, 0, 3) {
+        restored.import_newer(SHARD, &page).unwrap();
+    }
+    pin.finish(|page| restored.import_newer(SHARD, &page)).unwrap();
+    let expected = [("a", "second"), ("b", "kept")].map(|(key, value)| (key.as_bytes().to_vec(), Bytes::from(value)));
+    assert_eq!(restored.scan(SHARD, 0, &[], &[255], 10).unwrap(), expected);
+}
+
+#[test]
+fn pin_fails_if_the_rows_are_cleared() {
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
+    let pin = rows.pin(SHARD).unwrap();
+    rows.clear(SHARD).unwrap();
+    assert!(pin.finish(|_| Ok(())).is_err());
 }

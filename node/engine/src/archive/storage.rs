@@ -20,6 +20,8 @@ const COPIES_MAX: usize = 4;
 /// A place other than the node's store.
 enum Place {
     Peer(NodeId),
+    /// A node that is not a voter, but may have been one when the object was stored.
+    NonVoter(NodeId),
     /// Where the objects were before a restore, a recovery or a move to a bucket. It is never written to.
     Previous(Store),
 }
@@ -122,10 +124,15 @@ impl Storage {
     /// Returns the other places, and how many of them may fail to respond before a search is inconclusive.
     async fn places(&self, tenant: TenantId) -> Result<(Vec<Place>, usize), ArchiveError> {
         if !self.root.is_shared() {
-            let peers = self.peers.other_voters(tenant);
+            let (voters, mut others) = (self.peers.voters(tenant), self.peers.nodes());
+            others.retain(|node| !voters.contains(node) && *node != self.peers.shards.node());
+            let peers = self.peers.other_voters(tenant).into_iter().map(Place::Peer);
             // A majority has stored each object, so a minority cannot hide all copies.
-            let tolerated = self.peers.voters(tenant).len().saturating_sub(1) / 2;
-            return Ok((peers.into_iter().map(Place::Peer).collect(), tolerated));
+            let tolerated = voters.len().saturating_sub(1) / 2;
+            return Ok((
+                peers.chain(others.into_iter().map(Place::NonVoter)).collect(),
+                tolerated,
+            ));
         }
         let own = self.peers.shards.cluster_id().map(|cluster| cluster.0);
         let others = self
@@ -152,9 +159,16 @@ impl Storage {
         for place in &places {
             match self.read_from(place, tenant, object, range.clone()).await {
                 Ok(bytes) => return Ok(bytes),
-                Err(Failure::Unavailable(reason)) => outages.push(reason),
-                Err(Failure::NoCopy) => {}
+                Err(Failure::Unavailable(reason)) if !matches!(place, Place::NonVoter(_)) => outages.push(reason),
+                Err(_) => {}
             }
+        }
+        if !self.root.is_shared() && self.peers.voters(tenant).is_empty() {
+            // A new replica would otherwise give the object up as lost, and be promoted without it.
+            return Err(ArchiveError::unavailable(
+                object.id,
+                "the shard's voters are not known yet",
+            ));
         }
         if outages.len() > tolerated {
             return Err(ArchiveError::unavailable(object.id, outages.join("; ")));
@@ -172,8 +186,10 @@ impl Storage {
         let read = match (place, range) {
             (Place::Previous(store), Some(range)) => store.get_range(tenant, object, range).await,
             (Place::Previous(store), None) => store.get(tenant, object).await,
-            (Place::Peer(node), Some(range)) => return self.peers.read(*node, tenant, object, range).await,
-            (Place::Peer(node), None) => {
+            (Place::Peer(node) | Place::NonVoter(node), Some(range)) => {
+                return self.peers.read(*node, tenant, object, range).await;
+            }
+            (Place::Peer(node) | Place::NonVoter(node), None) => {
                 let bytes = self.peers.read(*node, tenant, object, 0..object.bytes).await?;
                 let object = object.clone();
                 let verified = tokio::task::spawn_blocking(move || ::archive::verify(&object, &bytes).map(|()| bytes));

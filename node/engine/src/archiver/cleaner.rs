@@ -25,6 +25,8 @@ struct Cleanup {
     seen: Option<(u64, Arc<Catalog>)>,
     /// The objects that can never be in the catalog again, each with the time at which to delete it.
     unused: BTreeMap<ObjectId, Instant>,
+    /// When the replica was first found to have left this node.
+    left_at: Option<Instant>,
     list_at: Instant,
     retry_at: Instant,
 }
@@ -80,6 +82,7 @@ impl Cleanup {
         Self {
             seen: None,
             unused: BTreeMap::new(),
+            left_at: None,
             list_at,
             retry_at: Instant::now(),
         }
@@ -99,6 +102,7 @@ impl Cleanup {
             }
         }
         self.seen = Some((index, catalog.clone()));
+        self.left_at = None;
         true
     }
 
@@ -172,6 +176,13 @@ impl Cleanup {
         }
         let ids: Vec<_> = store.list(tenant).await?.into_iter().map(|stored| stored.id).collect();
         if !is_deleted && !ids.is_empty() {
+            // This node may have the only copy of an object that was stored just before the voters changed.
+            let left_at = *self.left_at.get_or_insert_with(Instant::now);
+            let status = engine.archive().status().await;
+            if left_at.elapsed() < RETRY_DELAY || status.nodes.iter().any(|node| node.pending_bytes > 0) {
+                self.retry_at = Instant::now() + RETRY_DELAY;
+                return Ok(());
+            }
             // A replica that is being rebuilt has no rows either, so the leader has the last word.
             let voters = shards.voters().await;
             if voters.get(&shard).is_none_or(|voters| voters.contains(&shards.node())) {

@@ -101,6 +101,8 @@ impl Check {
             }
         }
         self.is_listed = true;
+        // A node that gives up its copies waits for these pending bytes, so report them before a fetch can stall.
+        report(engine);
         let (mut is_complete, mut reported) = (true, Instant::now());
         for object in tenant.catalog.iter() {
             if archive.inventory().is_stored(tenant.id, object.id) {

@@ -77,6 +77,7 @@ async fn publish(
     let Some((sealed, bytes)) = engine.read_local(tenant.id, build).await? else {
         return Ok(false);
     };
+    engine.ensure_still_leads(tenant)?;
     fail::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));
     let (archive, items) = (engine.archive(), u32::try_from(sealed.items).unwrap_or(u32::MAX));
     let object = archive

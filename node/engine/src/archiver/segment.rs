@@ -96,6 +96,7 @@ pub(super) async fn commit(
     (segment, index): (Option<Segment>, u64),
     remove: Vec<ObjectId>,
 ) -> Result<(), EngineError> {
+    engine.ensure_still_leads(tenant)?;
     let (mut add, mut rekeyed) = (Vec::new(), Vec::new());
     if let Some(segment) = segment {
         fail::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));

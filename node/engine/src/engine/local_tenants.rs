@@ -8,6 +8,7 @@ use cluster::state_machine::ShardId;
 use routing::archive::Catalog;
 use routing::ids::{Millis, TenantId};
 use routing::keys::Keys;
+use runtime::error::EngineError;
 
 use super::{Engine, NodeService};
 
@@ -18,6 +19,7 @@ pub(crate) struct LocalTenant {
     pub shard: ShardId,
     /// Whether this node leads the shard and has caught up.
     pub is_led: bool,
+    pub term: u64,
     pub index: u64,
     pub at_ms: Millis,
     pub catalog: Arc<Catalog>,
@@ -33,12 +35,13 @@ impl Engine {
                 continue;
             }
             let leadership = self.inner.shards.leadership(shard);
-            let is_led = leadership.is_some_and(|leadership| leadership.borrow().ready);
+            let leadership = leadership.map(|leadership| *leadership.borrow()).unwrap_or_default();
             let state = state.read();
             found.extend(state.tenants().map(|(id, tenant)| LocalTenant {
                 id,
                 shard,
-                is_led,
+                is_led: leadership.ready,
+                term: leadership.term,
                 index: state.index(),
                 at_ms: state.at_ms(),
                 catalog: tenant.archive().clone(),
@@ -46,6 +49,20 @@ impl Engine {
             }));
         }
         found
+    }
+
+    /// Fails unless this node has led the tenant's shard ever since `tenant` was taken.
+    ///
+    /// Check this after building an object. A follower's rows can be incomplete while it installs a snapshot or is
+    /// rebuilt or removed, and every replica would give up its own rows for what was built from them.
+    pub(crate) fn ensure_still_leads(&self, tenant: &LocalTenant) -> Result<(), EngineError> {
+        let shards = &self.inner.shards;
+        let leadership = shards.leadership(tenant.shard).map(|leadership| *leadership.borrow());
+        let leads = leadership.is_some_and(|now| now.ready && now.term == tenant.term);
+        match leads && shards.is_here(tenant.shard) {
+            true => Ok(()),
+            false => Err(EngineError::NoLeader),
+        }
     }
 }
 

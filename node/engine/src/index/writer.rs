@@ -180,20 +180,19 @@ impl TenantIndex {
         source: &impl ReplicaSource,
         index: &dyn SearchIndex,
     ) -> Result<bool, StepError> {
+        // A replica that is replaying its log or has just installed a snapshot can lack both the rows of a sealed
+        // conversation and its segment's entry in the catalog. The conversation would never be indexed.
+        source.catch_up(self.tenant).await?;
         let must_reopen = self.must_reopen.swap(false, Ordering::Relaxed);
         let mut tracker = match writer.tracker.take().filter(|_| !must_reopen) {
             _ if self.must_rebuild.load(Ordering::Relaxed) => {
                 self.clear(source, index, "it was requested or lost").await?
             }
             Some(tracker) => tracker,
-            None => {
-                // A replica that has just opened is behind the index until it has replayed its log.
-                source.catch_up(self.tenant).await?;
-                match index.position(self.tenant).await?.as_ref().and_then(Tracker::resuming) {
-                    Some(tracker) => tracker,
-                    None => self.clear(source, index, "it does not exist").await?,
-                }
-            }
+            None => match index.position(self.tenant).await?.as_ref().and_then(Tracker::resuming) {
+                Some(tracker) => tracker,
+                None => self.clear(source, index, "it does not exist").await?,
+            },
         };
         let wanted = writer
             .flush

@@ -6,8 +6,8 @@ use policy::lint::{Agents, Finding, lint_channels};
 use policy::resources::{ChannelAccount, Resource, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
-use routing::event::{Entry, EntryKind};
-use routing::ids::{ConversationId, Seq, TenantId};
+use routing::event::{ConversationView, Entry, EntryKind};
+use routing::ids::{ConversationId, CustomerId, Seq, TenantId};
 use routing::settings::{AgentSettings, Policy};
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
@@ -15,7 +15,35 @@ use runtime::problem::Problem;
 use super::AppState;
 use super::cpu_slots::LINTING;
 use crate::executor::list_resources;
-use crate::query::{self, is_full};
+use crate::query::{self, ConversationFilter, is_full};
+use crate::restore::optional_read;
+
+/// Returns up to `limit` of a customer's open and recently closed conversations. While the archive cannot be read, it
+/// returns only those in memory, so that the customer can still chat.
+///
+/// # Errors
+/// Returns an error if the cluster is unavailable.
+pub async fn recent_conversations(
+    state: &AppState,
+    tenant: TenantId,
+    customer: &CustomerId,
+    limit: usize,
+) -> Result<Vec<ConversationView>, Problem> {
+    let page = |filter| query::Conversations {
+        filter,
+        after: None,
+        limit,
+    };
+    let recent = page(ConversationFilter::RecentOfCustomer(customer.clone()));
+    match optional_read(state.backend.query(tenant, recent)).await? {
+        Ok(views) => Ok(views),
+        Err(_) => {
+            state
+                .query(tenant, page(ConversationFilter::Customer(customer.clone())))
+                .await
+        }
+    }
+}
 
 /// Loads the tenant's `secret` resources with the given names. Names that do not exist are left out.
 ///

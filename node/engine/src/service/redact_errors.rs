@@ -167,6 +167,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }
+        | Command::SkipRestore { .. }
         | Command::Import(_)
         | Command::CountRepeats(_)
         | Command::InitializeKeys { .. }

@@ -200,6 +200,10 @@ pub const METRICS: &[Metric] = &[
         "Repeat contacts that this node added to the reports while it was the leader.",
     ),
     counter(
+        "kaiwa_conversation_restores_skipped_total",
+        "Closed conversations that a returning customer went on without, because the archive could not be read.",
+    ),
+    counter(
         "kaiwa_files_scanned_total",
         "Virus scans by clamd, by outcome: clean, infected, unavailable.",
     ),

@@ -108,3 +108,29 @@ async fn record_that_may_be_stale_is_refused() {
     );
     assert!(!is_in_memory(&rig, id));
 }
+
+#[tokio::test]
+async fn skipped_restore_admits_new_commands_but_never_repeats_one() {
+    let rig = crate::tests::rig().await;
+    let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    let send = |number| {
+        let key = IdempotencyKey {
+            principal: Principal::Customer(CustomerId("ann".to_owned())),
+            instance: 7,
+            number,
+        };
+        // Any command that needs no conversation will do.
+        let (add, remove, rekeyed) = (Vec::new(), Vec::new(), Vec::new());
+        let command = Command::UpdateArchive { add, remove, rekeyed };
+        CommandExecutor::command(&*rig.node, OWN_TENANT, Some(key), command)
+    };
+    send(1).await.unwrap();
+    close(&rig, id).await;
+    evict_after(&rig, id, EVICT_AFTER_MS);
+    rig.run(OWN_TENANT, Command::SkipRestore { conversation: id });
+
+    assert!(!send(2).await.unwrap().repeated);
+    assert!(!is_in_memory(&rig, id));
+    let too_old = EngineError::Rejected(Rejection::TooOld { number: 1 });
+    assert_eq!(send(1).await.unwrap_err(), too_old);
+}

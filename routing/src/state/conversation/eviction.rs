@@ -161,6 +161,8 @@ fn tombstone(tenant: &Tenant, row: &Conversation, windows: &[(&WindowKey, &Windo
         subject: topic(&row.channel, row.attributes.get(SUBJECT)),
         in_reply_to: topic(&row.channel, row.attributes.get(IN_REPLY_TO)),
         fingerprints: fingerprints.into(),
+        newest_number: windows.iter().map(|(_, window)| window.newest()).max().unwrap_or(0),
+        is_skipped: false,
     }
 }
 
@@ -220,6 +222,20 @@ pub(crate) fn restore(
     Ok(d.receipt_for(id))
 }
 
+/// Stops asking for an evicted conversation on behalf of its customer's new messages.
+pub(crate) fn skip_restore(d: &mut Draft<'_>, id: ConversationId) -> Receipt {
+    if let Some(tombstone) = d.base().stored.tombstones.rows().get(&id) {
+        let mut tombstone = Tombstone::clone(tombstone);
+        (tombstone.is_skipped, tombstone.reopen_until_ms) = (true, 0);
+        d.changes.residency = Some(Residency::Evicted {
+            conversation: id,
+            tombstone: Some(tombstone),
+            windows: Vec::new(),
+        });
+    }
+    d.receipt()
+}
+
 /// Drops requirements for skills that were deleted after the eviction, because no agent could meet them.
 fn drop_deleted_skills(d: &Draft<'_>, row: &mut Conversation) {
     let exists = |one: &Requirement| d.skills().contains_key(&one.skill);
@@ -246,6 +262,24 @@ pub(crate) fn require(d: &Draft<'_>, evicted: Option<ConversationId>) -> Result<
 /// Asks for the customer's evicted conversation that knows the provider's message `id` to be restored, if there is one.
 pub(crate) fn require_message(d: &Draft<'_>, customer: &CustomerId, id: ProviderId) -> Result<(), Rejection> {
     require(d, d.base().evicted_with(customer, id, d.at_ms))
+}
+
+/// Asks for the recently evicted conversation to be restored that the provider's message `id` answers.
+pub(crate) fn require_thread(d: &Draft<'_>, thread: Option<ConversationId>, id: ProviderId) -> Result<(), Rejection> {
+    let tenant = d.base();
+    let is_needed = |thread: &ConversationId| {
+        let tombstone = tenant.stored.tombstones.rows().get(thread);
+        tombstone.is_some_and(|tombstone| !tombstone.is_skipped || tombstone.fingerprints.contains(&fingerprint(id)))
+            && tenant.is_recently_evicted(*thread, d.at_ms)
+    };
+    require(d, thread.filter(is_needed))
+}
+
+/// Asks for one of the customer's recently evicted conversations to be restored, until none is left.
+pub(crate) fn require_recent(d: &Draft<'_>, customer: &CustomerId) -> Result<(), Rejection> {
+    let mut theirs = d.base().tombstones_of(customer, d.at_ms).into_iter();
+    let found = theirs.rfind(|(_, tombstone)| !tombstone.is_skipped && d.at_ms <= tombstone.recent_until_ms);
+    require(d, found.map(|(id, _)| id))
 }
 
 impl Tenant {
@@ -280,11 +314,26 @@ impl Tenant {
         found.map(|(id, _)| id)
     }
 
-    /// Returns the evicted conversation whose record may hold the idempotency window of `key`.
+    /// Returns the tombstones of the conversations whose records may hold the idempotency window of `key`.
+    fn tombstones_with_window(&self, key: &IdempotencyKey, at_ms: Millis) -> Vec<(ConversationId, &Tombstone)> {
+        let Principal::Customer(customer) = &key.principal else {
+            return Vec::new();
+        };
+        let mut theirs = self.tombstones_of(customer, at_ms);
+        theirs.retain(|(_, tombstone)| tombstone.fingerprints.contains(&fingerprint(key.instance)));
+        theirs
+    }
+
+    /// Returns the evicted conversation that must be restored before the command with `key` is applied.
     pub(crate) fn evicted_with_window(&self, key: &IdempotencyKey, at_ms: Millis) -> Option<ConversationId> {
-        match &key.principal {
-            Principal::Customer(customer) => self.evicted_with(customer, key.instance, at_ms),
-            Principal::Agent(_) | Principal::Admin(_) => None,
-        }
+        let mut all = self.tombstones_with_window(key, at_ms).into_iter();
+        let found = all.rfind(|(_, tombstone)| !tombstone.is_skipped || key.number <= tombstone.newest_number);
+        found.map(|(id, _)| id)
+    }
+
+    /// Returns whether the result for `key` may be in the record of a conversation whose restore was skipped.
+    pub(crate) fn is_skipped_retry(&self, key: &IdempotencyKey, at_ms: Millis) -> bool {
+        let mut all = self.tombstones_with_window(key, at_ms).into_iter();
+        all.any(|(_, tombstone)| tombstone.is_skipped && key.number <= tombstone.newest_number)
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn validate_update(customer: &CustomerId, update: &ContactUpdate) -> 
 pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &CustomerId) -> Result<Receipt, Rejection> {
     validate::customer(customer)?;
     others(customer, visitor)?;
-    eviction::require(d, d.base().recently_evicted(visitor, d.at_ms).pop())?;
+    eviction::require_recent(d, visitor)?;
     let begun: Vec<_> = d.base().conversations_of_customer(visitor).collect();
     let known = Arc::new(customer.clone());
     for id in begun {

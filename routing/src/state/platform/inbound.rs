@@ -45,7 +45,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let reply_to = came.claim.and_then(|claim| claim.reply_to.as_deref());
     validate::length("address", reply_to.map_or(0, str::len), limits::ADDRESS_MAX_BYTES)?;
     eviction::require_message(d, who.customer, came.provider)?;
-    eviction::require(d, came.thread.filter(|id| d.base().is_recently_evicted(*id, d.at_ms)))?;
+    eviction::require_thread(d, came.thread, came.provider)?;
     let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
     let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
     let has_it = |id: &ConversationId| {

@@ -33,6 +33,10 @@ pub(crate) struct Tombstone {
     pub in_reply_to: u32,
     /// Hashes of the provider's message IDs, and of the client instances whose idempotency windows left with it.
     pub fingerprints: ThinVec<u32>,
+    /// The highest command number in those windows.
+    pub newest_number: u64,
+    /// Whether the customer went on without the conversation while it could not be read.
+    pub is_skipped: bool,
 }
 
 /// A customer's hash and the two halves of a conversation ID. A `u128` would pad each entry by half.
@@ -116,6 +120,8 @@ mod tests {
                 subject: 0,
                 in_reply_to: 0,
                 fingerprints: ThinVec::new(),
+                newest_number: 0,
+                is_skipped: false,
             };
             tombstones.insert(ConversationId(at_ms.into()), tombstone, at_ms);
         }

@@ -54,7 +54,7 @@ impl Restorer {
         };
         let may_skip = matches!(
             command,
-            Command::StartConversation { .. } | Command::Receive { .. } | Command::Identify { .. }
+            Command::StartConversation { .. } | Command::ReceiveMessage { .. } | Command::Identify { .. }
         );
         Self { delivery, may_skip }
     }

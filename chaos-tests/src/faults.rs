@@ -11,9 +11,11 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::testbed::Testbed;
 
+mod bucket;
 mod clients;
 mod clocks;
 mod corruption;
+mod derived;
 mod disk_full;
 mod fsync;
 mod kill;
@@ -26,6 +28,7 @@ mod pause;
 mod power;
 mod reset;
 mod restart;
+mod sealing;
 mod slow_disk;
 mod snapshot_cut;
 mod transfer;
@@ -120,6 +123,9 @@ pub const ALL: &[&[Kind]] = &[
     transfer::KINDS,
     clients::KINDS,
     panics::KINDS,
+    sealing::KINDS,
+    bucket::KINDS,
+    derived::KINDS,
 ];
 
 /// Returns the definitions of all faults, in the order in which reports list them.

@@ -1,4 +1,4 @@
-//! The correctness invariants that every chaos run is checked against. Each is identified by a letter from A to Q and
+//! The correctness invariants that every chaos run is checked against. Each is identified by a letter from A to R and
 //! has its own module.
 //!
 //! Each check inspects the [`Evidence`] of a run and reports how many items it examined. An invariant that a scenario
@@ -34,12 +34,13 @@ mod n_files;
 mod o_channels;
 mod p_messages_shown;
 mod q_replies_delivered;
+mod r_archive;
 #[cfg(test)]
 mod tests;
 
 /// A correctness property that must hold in every chaos run.
 pub struct Invariant {
-    /// The letter from A to Q that identifies the invariant in reports.
+    /// The letter from A to R that identifies the invariant in reports.
     pub letter: char,
     /// A one-line statement of the invariant, for reports.
     pub name: &'static str,
@@ -61,7 +62,7 @@ pub const NOTHING_TO_CHECK: &str = "the run produced no data to check for this i
 /// result.
 pub const OUT_OF_BUDGET: &str = "the search ran out of its budget";
 
-/// All invariants, in order from A to Q.
+/// All invariants, in order from A to R.
 pub const ALL: &[Invariant] = &[
     Invariant {
         letter: 'A',
@@ -147,6 +148,11 @@ pub const ALL: &[Invariant] = &[
         letter: 'Q',
         name: "every acknowledged reply is delivered or visibly failed",
         check: q_replies_delivered::check,
+    },
+    Invariant {
+        letter: 'R',
+        name: "every acknowledged message stays readable exactly once, and findable, on every node until it is erased",
+        check: r_archive::check,
     },
 ];
 

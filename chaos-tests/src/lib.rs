@@ -8,7 +8,7 @@
 //!                            └──────► oracle ◄────────┘
 //!                                       │ evidence
 //!                                       ▼
-//!                                   invariants A–Q ─► report
+//!                                   invariants A–R ─► report
 //! ```
 //!
 //! In a run, simulated customers, agents and readers ([`clients`]) record their requests and the responses
@@ -37,7 +37,9 @@
 //! Runs use real schedulers, disks and clocks, so a seed reproduces the faults but not the exact execution. The
 //! deterministic simulations are in the tests of the `routing` and `cluster` crates, and load tests are in `benches`.
 
+pub mod archive;
 pub mod backlog;
+pub mod bucket;
 pub mod client_log;
 pub mod clients;
 pub mod deliveries;

@@ -10,6 +10,7 @@ use routing::ids::{ConversationId, Millis, Seq};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
+use crate::archive::ArchiveEvidence;
 use crate::client_log::ClientLog;
 use crate::deliveries::Deliveries;
 use crate::history::History;
@@ -130,7 +131,10 @@ async fn owned(reader: &Rest) -> Result<BTreeMap<ConversationId, String>> {
         let path = format!("/v1/conversations?status=assigned,paused&limit=500{cursor}");
         let page = reader.get(&path).await?;
         if page["incomplete"] == true {
-            anyhow::ensure!(started.elapsed().as_secs() < 60, "the search index was not rebuilt within a minute");
+            anyhow::ensure!(
+                started.elapsed().as_secs() < 60,
+                "the search index was not rebuilt within a minute"
+            );
             tokio::time::sleep(std::time::Duration::from_millis(200)).await;
             continue;
         }
@@ -228,6 +232,8 @@ pub struct Evidence {
     /// A record of which messages were acknowledged and which reached their recipients. `None` if the run deliberately
     /// leaves conversations waiting in a queue.
     pub deliveries: Option<Deliveries>,
+    /// The result of reading and searching archived conversations, or `None` if the run has no workload for the archive.
+    pub archive: Option<ArchiveEvidence>,
     /// The assignee's ID for each assigned or paused conversation at the end of the run, according to the cluster.
     pub owners: BTreeMap<ConversationId, String>,
     /// The longest time for which the cluster was unavailable. Timers cannot fire during an outage, so the checks allow
@@ -290,6 +296,7 @@ impl Evidence {
             files: None,
             channels: None,
             deliveries: None,
+            archive: None,
             owners,
             outage,
             watched: None,

@@ -29,7 +29,7 @@ use crate::deliveries::SharedDeliveries;
 use crate::lab::net::Host;
 use crate::platform::Found;
 use crate::rest;
-use crate::world::{SUPERVISOR, World, token_of};
+use crate::world::{QUICK_EVICTION, SUPERVISOR, World, token_of};
 
 const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
@@ -95,7 +95,7 @@ value = "the-gateway-secret"
     } else {
         account(RETIRED, "pigeon")
     };
-    tenant + &backlog::settings(staffed) + &accounts + &retired
+    tenant + QUICK_EVICTION + &backlog::settings(staffed) + &accounts + &retired
 }
 
 /// The interval between the starts of the simulated provider's outages. Each outage lasts [`AWAY`].

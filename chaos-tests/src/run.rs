@@ -111,6 +111,7 @@ fn arena_options(scenario: &Scenario, options: &RunOptions) -> TestbedOptions {
         concurrent: 4,
         seed: options.seed,
         failpoints: options.failpoints.clone(),
+        archive: scenario.archive(),
     }
 }
 
@@ -342,6 +343,9 @@ impl RunState {
         testbed.clients.wait_until_offers_ended().await?;
         testbed.platform.fall_silent();
         testbed.provider.fall_silent();
+        if let Some(archive) = &mut testbed.archive {
+            archive.stop().await?;
+        }
         self.note("adding an agent to handle the backlog")?;
         testbed.provider.serve_backlog(&mut testbed.world).await?;
         testbed.world.wait_quiet(WAIT_TIMEOUT).await?;
@@ -358,6 +362,11 @@ impl RunState {
         let feed = evidence.feeds.values().next().context("no node is running")?;
         evidence.received = Some(testbed.platform.received(&mut testbed.world, feed).await);
         evidence.channels = Some(testbed.provider.found(&mut testbed.world).await?);
+        if let Some(archive) = &mut testbed.archive {
+            self.note("reading and searching the archive")?;
+            archive.seal(&mut testbed.world).await?;
+            archive.check(&mut testbed.world).await?;
+        }
         let is_lost = self.weights.iter().any(|(kind, _)| kind.name == faults::BACKUP);
         if is_lost {
             testbed.back_up().await?;
@@ -374,6 +383,9 @@ impl RunState {
         testbed.make_whole().await?;
         scan(&mut testbed.world, &evidence).await?;
         evidence.files = Some(testbed.platform.read_files(&mut testbed.world).await?);
+        if let Some(archive) = &mut testbed.archive {
+            evidence.archive = Some(archive.check(&mut testbed.world).await?);
+        }
         evidence.watched = Some(testbed.watch.watched());
         evidence.distrust = testbed.distrust.clone();
         evidence.folder = Some(testbed.options.folder.clone());

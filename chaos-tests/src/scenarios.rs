@@ -5,6 +5,7 @@
 
 use anyhow::{Result, bail};
 
+use crate::archive::ArchiveKind;
 use crate::lab::disk::loop_disk::{self, FileSystem};
 use crate::lab::disk::{faulty_fs, throttle};
 use crate::testbed::DiskKind;
@@ -25,6 +26,15 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// Returns where the archive is, if the scenario tests it.
+    pub fn archive(&self) -> Option<ArchiveKind> {
+        match self.name {
+            ARCHIVE => Some(ArchiveKind::Directory),
+            ARCHIVE_BUCKET => Some(ArchiveKind::Bucket),
+            _ => None,
+        }
+    }
+
     /// Checks that this machine can run the scenario.
     ///
     /// # Errors
@@ -49,6 +59,8 @@ impl Scenario {
 
 /// The name of the short scenario that runs in CI.
 pub const SMOKE: &str = "smoke";
+const ARCHIVE: &str = "archive";
+const ARCHIVE_BUCKET: &str = "archive-bucket";
 
 const PLAIN: DiskKind = DiskKind::Plain;
 const EXT4: DiskKind = DiskKind::Loop(FileSystem::Ext4);
@@ -195,6 +207,58 @@ pub const ALL: &[Scenario] = &[
             ("slow-loris", 1),
             ("actor-panic", 3),
             ("kill-one", 1),
+        ],
+    },
+    Scenario {
+        name: ARCHIVE,
+        about: "crashes at each step of sealing to directories, damaged segments and a deleted index",
+        disks: &[EXT4, XFS, FAULTY],
+        clocks: &[],
+        faults: &[
+            ("kill-at-built", 1),
+            ("kill-at-stored", 1),
+            ("kill-at-proposed", 1),
+            ("kill-at-evicting", 1),
+            ("kill-at-rewriting", 1),
+            ("kill-at-deleting", 1),
+            ("power-at-built", 1),
+            ("power-at-stored", 1),
+            ("power-at-proposed", 1),
+            ("power-at-evicting", 1),
+            ("power-at-rewriting", 1),
+            ("power-at-deleting", 1),
+            ("erase-during-rewrite", 1),
+            ("segment-corrupt", 1),
+            ("segment-deleted", 1),
+            ("index-deleted", 1),
+            ("partition-lonely", 1),
+        ],
+    },
+    Scenario {
+        name: ARCHIVE_BUCKET,
+        about: "crashes at each step of sealing to a bucket that fails, hangs, is full or loses acknowledgments",
+        disks: &[EXT4, XFS, FAULTY],
+        clocks: &[],
+        faults: &[
+            ("kill-at-built", 1),
+            ("kill-at-stored", 1),
+            ("kill-at-proposed", 1),
+            ("kill-at-evicting", 1),
+            ("kill-at-rewriting", 1),
+            ("kill-at-deleting", 1),
+            ("power-at-built", 1),
+            ("power-at-stored", 1),
+            ("power-at-proposed", 1),
+            ("power-at-evicting", 1),
+            ("power-at-rewriting", 1),
+            ("power-at-deleting", 1),
+            ("erase-during-rewrite", 1),
+            ("bucket-fails", 1),
+            ("bucket-hangs", 1),
+            ("bucket-full", 1),
+            ("bucket-loses-ack", 1),
+            ("index-deleted", 1),
+            ("kill-leader", 1),
         ],
     },
     Scenario {

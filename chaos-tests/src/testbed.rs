@@ -18,6 +18,8 @@ use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
+use crate::archive::{self, ArchiveKind, ArchiveWorkload};
+use crate::bucket::Bucket;
 use crate::clients::{Clients, Pace};
 use crate::deliveries::SharedDeliveries;
 use crate::lab::clock::{AffectedClocks, Clock};
@@ -93,6 +95,8 @@ pub struct TestbedOptions {
     pub seed: u64,
     /// The value of the `FAILPOINTS` environment variable on every node, or `None` to leave it unset.
     pub failpoints: Option<String>,
+    /// Where the archive is, if the run seals every few seconds and has a workload for the archive.
+    pub archive: Option<ArchiveKind>,
 }
 
 /// A running cluster with simulated clients, and the network, disks and clocks that faults can manipulate.
@@ -109,6 +113,10 @@ pub struct Testbed {
     pub platform: Platform,
     /// The simulated messaging provider and its customers.
     pub provider: Provider,
+    /// The clients that close and edit conversations for invariant R, if the run has them.
+    pub archive: Option<ArchiveWorkload>,
+    /// The bucket that holds the archive, if the run has one.
+    pub bucket: Option<Bucket>,
     /// The monitor that samples the nodes' status and metrics.
     pub watch: Watch,
     /// The options that the testbed was started with.
@@ -153,9 +161,14 @@ impl Testbed {
             disks.insert(id, disk);
             places.insert(id, place);
         }
+        let bucket = match options.archive {
+            Some(ArchiveKind::Bucket) => Some(Bucket::start(Host::Clients.address().into()).await?),
+            _ => None,
+        };
+        let sealing = options.archive.map(|_| archive::node_settings(bucket.as_ref()));
         let local = LocalOptions {
             log: "info,openraft=warn,chunked_wal=warn,raft_log=warn".to_owned(),
-            more: crate::world::READS_ALL.to_owned(),
+            more: world::READS_ALL.to_owned() + &sealing.unwrap_or_default(),
             places,
             ..LocalOptions::new(world::kaiwa(), &options.folder, nodes.into())
         };
@@ -167,6 +180,10 @@ impl Testbed {
         let platform = Platform::start(&world).await?;
         let deliveries = SharedDeliveries::default();
         let provider = Provider::start(&world, deliveries.clone()).await?;
+        let archive = match options.archive {
+            Some(_) => Some(ArchiveWorkload::start(&world, options.seed).await?),
+            None => None,
+        };
         let clients = Clients::start_at(&world, options.customers, Pace::default(), deliveries);
         let lives = (1..=u64::from(nodes)).map(|id| (id, 1)).collect();
         let mut testbed = Self {
@@ -176,6 +193,8 @@ impl Testbed {
             clients,
             platform,
             provider,
+            archive,
+            bucket,
             watch,
             options,
             disks,
@@ -568,6 +587,12 @@ fn place(net: &Net, options: &TestbedOptions, id: u64, disk: &Disk) -> NodeSetup
     // Use low thresholds, so that a short run takes snapshots, purges logs and transfers snapshots.
     for (setting, value) in [("SNAPSHOT_ENTRIES", "300"), ("RETAINED_LOG_ENTRIES", "100")] {
         environment.insert(format!("KAIWA_CLUSTER__{setting}"), value.into());
+    }
+    if options.archive.is_some() {
+        environment.insert(
+            "KAIWA_CLUSTER__ERASURE_DEADLINE_S".into(),
+            archive::ERASURE_DEADLINE_S.into(),
+        );
     }
     if let Some(failpoints) = &options.failpoints {
         environment.insert("FAILPOINTS".into(), failpoints.into());

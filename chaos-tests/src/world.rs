@@ -23,6 +23,12 @@ pub const READS_ALL: &str = "
 rate_per_principal = 100000
 burst_per_principal = 100000
 ";
+/// Tenant settings that evict closed conversations quickly. Faults then meet evictions and restores, and the logs stop
+/// growing soon after the clients have stopped.
+pub(crate) const QUICK_EVICTION: &str = r#"
+[routing]
+evict_after = "2s"
+"#;
 /// The HS256 secret that signs the access tokens of the test tenants.
 pub const SECRET: &str = "a secret for tests only, of more than 32 bytes";
 const KID: &str = "chaos-1";
@@ -127,7 +133,7 @@ channels = {{ web_chat = {{ concurrent_max = {concurrent} }} }}
 "#
         )
     };
-    queue.to_owned() + &agents.iter().map(agent).collect::<String>()
+    QUICK_EVICTION.to_owned() + queue + &agents.iter().map(agent).collect::<String>()
 }
 
 /// Adds the tenant's name, signing key and supervisor to a partial tenant file.

@@ -1,34 +1,68 @@
-//! Checks the life of a segment on a real cluster: sealing, replication, repair, rewriting after an erasure, and backup.
+//! Checks the life of a segment on real nodes: sealing, replication, repair, rewriting, expiry and backup.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use protocol::token::Role;
+use protocol::token::{Role, unix_now_s};
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
 
-/// Returns the objects in a node's directory.
-fn objects(nodes: &Nodes, node: u64) -> BTreeSet<PathBuf> {
-    let dir = nodes.dir().join(format!("node-{node}/archive/{TENANT}"));
-    let files = fs::read_dir(dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|file| file.path());
-    // An unfinished write has a `#` in its name.
-    files.filter(|path| !path.to_string_lossy().contains('#')).collect()
+/// Starts a cluster that evicts closed conversations after a second, and deletes replaced objects after two.
+async fn start(nodes: u64) -> Nodes {
+    let file = format!("{PLAIN}\n[routing]\nevict_after = \"1s\"\n");
+    Nodes::with_tenant_in(nodes, &file, &[("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "8")]).await
 }
 
-async fn until(what: &str, timeout: Duration, is_so: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + timeout;
+fn directory(nodes: &Nodes, node: u64) -> PathBuf {
+    nodes.dir().join(format!("node-{node}/archive/{TENANT}"))
+}
+
+/// Returns the objects in a node's directory.
+fn objects(nodes: &Nodes, node: u64) -> BTreeSet<PathBuf> {
+    let files = fs::read_dir(directory(nodes, node)).into_iter().flatten().flatten();
+    // An unfinished write has a `#` in its name.
+    let complete = files.filter(|file| !file.file_name().to_string_lossy().contains('#'));
+    complete.map(|file| file.path()).collect()
+}
+
+async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
     while !is_so().await {
         assert!(Instant::now() < deadline, "timed out until {what}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+/// Seals until the archive has `count` conversations and no node has a transcript in its database.
+async fn seal(nodes: &Nodes, count: u64) {
+    let (path, empty) = (format!("/v1/admin/tenants/{TENANT}/disk-usage"), json!({}));
+    for node in nodes.cluster.ids() {
+        until("the conversations are archived", async || {
+            let sealed = nodes
+                .cluster
+                .admin(node, Method::POST, "/v1/admin/archive/seal", Some(&empty))
+                .await;
+            let usage = nodes
+                .cluster
+                .admin(node, Method::GET, &path, None)
+                .await
+                .unwrap_or_default();
+            let archived = usage["archived_conversations"]["records"].as_u64();
+            sealed.is_ok() && archived >= Some(count) && usage["entries"]["records"] == 0
+        })
+        .await;
+    }
+}
+
+/// Kills and restarts a cluster of one node, which empties its caches.
+async fn restart(nodes: &mut Nodes) {
+    nodes.cluster.kill(1).unwrap();
+    nodes.cluster.start_node(1).unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
 }
 
 /// Starts and closes a conversation, and returns its ID.
@@ -43,37 +77,32 @@ async fn converse(nodes: &Nodes, customer: &str) -> String {
     id
 }
 
-async fn is_readable(nodes: &Nodes, customer: &str, id: &str) -> bool {
+async fn transcript(nodes: &Nodes, customer: &str, id: &str) -> (u16, Value) {
     let (path, token) = (
         format!("conversations/{id}/entries"),
         token("k", Role::Customer, customer),
     );
-    let (status, entries) = nodes.call(Method::GET, &path, &token, None).await;
+    nodes.call(Method::GET, &path, &token, None).await
+}
+
+async fn is_readable(nodes: &Nodes, customer: &str, id: &str) -> bool {
+    let (status, entries) = transcript(nodes, customer, id).await;
     status == 200 && entries.to_string().matches(&format!("hello from {customer}")).count() == 1
 }
 
+/// Returns the number of conversations that contain `word`, or `None` if the index is unavailable or incomplete.
+async fn search(nodes: &Nodes, word: &str) -> Option<u64> {
+    let path = format!("/v1/admin/tenants/{TENANT}/conversations?text={word}");
+    let page = nodes.cluster.admin(1, Method::GET, &path, None).await.ok()?;
+    page["total"].as_u64().filter(|_| page["incomplete"] == false)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn segment_is_replicated_repaired_and_rewritten() {
-    let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "12")];
-    let mut nodes = Nodes::with_tenant_in(3, PLAIN, &environment).await;
+async fn segment_is_replicated_repaired_rewritten_and_restored() {
+    let mut nodes = start(3).await;
     let kaiwa = async |command: &str| nodes.cluster.kaiwa(1, &["archive", command]).await;
     let (hanas, mias) = (converse(&nodes, "hana").await, converse(&nodes, "mia").await);
-
-    // Conversations are sealed only after they have left memory.
-    let eviction = Duration::from_millis(routing::limits::EVICT_AFTER_MS);
-    until("a segment is sealed", 2 * eviction + TIMEOUT, async || {
-        kaiwa("seal").await.unwrap();
-        !objects(&nodes, 1).is_empty()
-    })
-    .await;
-    for node in 1..=3 {
-        until("the rows are removed", TIMEOUT, async || {
-            kaiwa("seal").await.unwrap();
-            let metrics = nodes.cluster.metrics(node).await.unwrap();
-            !objects(&nodes, node).is_empty() && metrics.sum("kaiwa_archive_rows_removed_total", "") >= 4.0
-        })
-        .await;
-    }
+    seal(&nodes, 2).await;
     assert!(is_readable(&nodes, "hana", &hanas).await && is_readable(&nodes, "mia", &mias).await);
 
     let copy = |node| objects(&nodes, node).pop_first().unwrap();
@@ -89,26 +118,171 @@ async fn segment_is_replicated_repaired_and_rewritten() {
     let name = paths[0].file_name().unwrap().to_str().unwrap();
     assert!(kaiwa("status").await.unwrap().contains(&format!("{name} is corrupt")));
     fs::write(&paths[2], &intact).unwrap();
-    until("one restored copy repairs the others", TIMEOUT, async || {
+    until("one restored copy repairs the others", async || {
         kaiwa("scrub").await.is_ok()
     })
     .await;
 
-    let before: BTreeSet<_> = (1..=3).flat_map(|node| objects(&nodes, node)).collect();
+    let before = [1, 2, 3].map(|node| objects(&nodes, node));
     nodes.admin(Method::DELETE, "contacts/hana", None).await;
-    for node in 1..=3 {
-        until("the erased conversation's segment is deleted", TIMEOUT, async || {
-            let mut files = before
-                .iter()
-                .filter(|path| path.starts_with(nodes.dir().join(format!("node-{node}"))));
-            files.any(|path| !path.exists())
-        })
-        .await;
-    }
+    until("every node deletes the erased conversation's segment", async || {
+        before.iter().all(|files| files.iter().any(|path| !path.exists()))
+    })
+    .await;
     assert!(is_readable(&nodes, "mia", &mias).await && !is_readable(&nodes, "hana", &hanas).await);
 
-    // This shares the test because a segment takes a minute to come about.
     super::backups::back_up_and_restore_archive(&mut nodes).await;
     assert!((1..=3).all(|node| !objects(&nodes, node).is_empty()));
     assert!(is_readable(&nodes, "mia", &mias).await && !is_readable(&nodes, "hana", &hanas).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn redaction_replaces_the_segment() {
+    let mut nodes = start(1).await;
+    let id = converse(&nodes, "hana").await;
+    seal(&nodes, 1).await;
+    let before = objects(&nodes, 1);
+
+    let (_, page) = transcript(&nodes, "hana", &id).await;
+    let mut entries = page["entries"].as_array().unwrap().iter();
+    let seq = &entries.find(|entry| entry.to_string().contains("hello")).unwrap()["seq"];
+    let key = json!({ "name": "privacy", "scopes": ["data:erase", "conversations:read"] });
+    let key = nodes.admin(Method::POST, "api-keys", Some(key)).await;
+    let (path, body) = (
+        format!("conversations/{id}/entries/{seq}/redact"),
+        json!({ "substrings": ["hello"] }),
+    );
+    let (status, receipt) = nodes
+        .call(Method::POST, &path, key["secret"].as_str().unwrap(), Some(&body))
+        .await;
+    assert_eq!(status, 200, "{receipt}");
+    until("the old segment is deleted", async || {
+        before.iter().any(|path| !path.exists())
+    })
+    .await;
+    seal(&nodes, 1).await;
+
+    restart(&mut nodes).await;
+    let text = transcript(&nodes, "hana", &id).await.1.to_string();
+    assert!(
+        text.contains("[redacted] from hana") && !text.contains("hello"),
+        "{text}"
+    );
+    until("only the remaining words are found", async || {
+        (search(&nodes, "hello").await, search(&nodes, "from").await) == (Some(0), Some(1))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_frees_the_space() {
+    let mut nodes = start(1).await;
+    // The text does not compress well, so its segment is by far the largest object.
+    let word = |n: u64| format!("{:x} ", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let (text, at_ms) = (
+        (1..1500).map(word).collect::<String>(),
+        (unix_now_s() - 30 * 86_400) * 1000,
+    );
+    let old = json!({
+        "external_id": "1", "contact": { "id": "ann" }, "started_at_ms": at_ms, "closed_at_ms": at_ms + 1000,
+        "messages": [{ "author": "customer", "at_ms": at_ms, "text": format!("wisteria {text}") }],
+    });
+    let url = nodes.cluster.admin_url(1).unwrap() + &protocol::import::path(TENANT);
+    let import = nodes.http.post(url).bearer_auth(nodes.cluster.admin_key());
+    let import = import.header("content-type", protocol::import::MEDIA_TYPE);
+    import
+        .body(format!("{old}\n"))
+        .send()
+        .await
+        .unwrap()
+        .error_for_status()
+        .unwrap();
+    let recent = converse(&nodes, "mia").await;
+    seal(&nodes, 2).await;
+    until("the old conversation is found", async || {
+        search(&nodes, "wisteria").await == Some(1)
+    })
+    .await;
+    let bytes = |nodes: &Nodes| -> u64 {
+        let files = objects(nodes, 1).into_iter().filter_map(|path| path.metadata().ok());
+        files.map(|file| file.len()).sum()
+    };
+    let before = bytes(&nodes);
+
+    let rule = json!({ "retention_days": 7 });
+    nodes
+        .admin(Method::PUT, "resources/retention_rule/week", Some(rule))
+        .await;
+    // A new leader applies the rules at once, instead of within a minute.
+    restart(&mut nodes).await;
+    until("the expired segment is deleted", async || {
+        bytes(&nodes) + 8_000 < before
+    })
+    .await;
+    until("the old conversation is not found", async || {
+        search(&nodes, "wisteria").await == Some(0)
+    })
+    .await;
+    assert!(is_readable(&nodes, "mia", &recent).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_node_votes_only_after_it_has_the_objects() {
+    let mut nodes = start(1).await;
+    converse(&nodes, "hana").await;
+    seal(&nodes, 1).await;
+    nodes.cluster.prepare(2).unwrap();
+    nodes.cluster.start_node(2).unwrap();
+    nodes.cluster.wait_live(TIMEOUT).await.unwrap();
+    // A file in the place of the tenant's directory keeps the node from storing objects.
+    let obstacle = directory(&nodes, 2);
+    fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
+    fs::write(&obstacle, "").unwrap();
+
+    let is_voter = async || {
+        let status = nodes.cluster.status(1).await.unwrap();
+        status.replica(1).unwrap().voters.contains(&2)
+    };
+    let observe = async {
+        until("the node fails to fetch the objects", async || {
+            let metrics = nodes.cluster.metrics(2).await;
+            metrics.is_ok_and(|metrics| metrics.sum("kaiwa_archive_errors_total", "fetch") > 0.0)
+        })
+        .await;
+        assert!(!is_voter().await);
+        fs::remove_file(&obstacle).unwrap();
+        until("the node votes", async || is_voter().await).await;
+        for original in objects(&nodes, 1) {
+            let copy = obstacle.join(original.file_name().unwrap());
+            assert_eq!(fs::read(copy).unwrap(), fs::read(original).unwrap());
+        }
+    };
+    let address = nodes.cluster.cluster_address(2).unwrap().to_string();
+    let add = ["cluster", "add-node", "2", &address];
+    tokio::join!(nodes.cluster.kaiwa(1, &add), observe).0.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_index_is_rebuilt_from_the_archive_while_the_node_serves() {
+    let nodes = start(1).await;
+    converse(&nodes, "hana").await;
+    seal(&nodes, 1).await;
+    until("the conversation is found", async || {
+        search(&nodes, "hello").await == Some(1)
+    })
+    .await;
+
+    let indexes = fs::read_dir(nodes.dir().join("node-1/search")).unwrap();
+    let indexes: Vec<_> = indexes.map(|index| index.unwrap().path()).collect();
+    assert!(!indexes.is_empty());
+    for index in indexes {
+        // A checkpoint may add a file while the directory is being deleted.
+        until("the index is deleted", async || fs::remove_dir_all(&index).is_ok()).await;
+    }
+    let id = converse(&nodes, "mia").await;
+    assert!(is_readable(&nodes, "mia", &id).await);
+    until("the index is rebuilt", async || {
+        search(&nodes, "hello").await == Some(2)
+    })
+    .await;
 }

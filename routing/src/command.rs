@@ -972,7 +972,7 @@ pub enum Command {
         /// The feature state from the stored view.
         features: crate::features::Features,
         /// A log time at which the conversation was not in memory, and after which the record was read. The command is
-        /// rejected once this is [`crate::limits::EVICT_AFTER_MS`] in the past, because the record may then be stale.
+        /// rejected once this is the tenant's `evict_after_ms` in the past, because the record may then be stale.
         read_at_ms: Millis,
     },
     /// Lets a customer go on without an evicted conversation that cannot be read from the archive. Their messages then

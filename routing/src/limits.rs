@@ -238,8 +238,13 @@ pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
 /// The maximum number of outbound messages per conversation that can be queued for delivery to a channel provider.
 /// Further messages fail immediately.
 pub const UNSENT_MAX: usize = 1_000;
-/// How long a closed conversation stays in memory after it last changed or was restored, in milliseconds (one minute).
+/// How long a closed conversation stays in memory after it last changed or was restored, in milliseconds (one minute),
+/// unless the tenant sets `evict_after_ms`.
 pub const EVICT_AFTER_MS: u64 = 60_000;
+/// The minimum of a tenant's `evict_after_ms`. A stored conversation must be read and restored within this time.
+pub const EVICT_AFTER_MIN_MS: u64 = 1_000;
+/// The maximum of a tenant's `evict_after_ms` (one hour).
+pub const EVICT_AFTER_MAX_MS: u64 = 3_600_000;
 /// The encoded size in bytes above which a closed conversation is stored without its routing details, so that it fits
 /// into one storage row and one command.
 pub const CLOSED_MAX_BYTES: u64 = 120 << 10;

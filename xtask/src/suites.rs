@@ -15,6 +15,7 @@ const NODE: Prerequisite = Program("node", "Node.js 20 or later");
 const OPENSSL: Prerequisite = Debian("openssl", "openssl");
 const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
 const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
+const BOTO3: Prerequisite = PyPi("boto3==1.45.8");
 const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
 const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
 const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
@@ -364,7 +365,7 @@ impl Suites<'_> {
         vec![
             files("s3-files", "files_are_stored_once").needs(&[SEAWEEDFS]),
             files("download-without-quorum", "started_download_completes"),
-            self.counterpart("s3").needs(&[SEAWEEDFS, PyPi("boto3==1.45.8")]),
+            self.counterpart("s3").needs(&[SEAWEEDFS, BOTO3]),
             self.counterpart("backup_age").needs(&[Debian("age", "age")]),
             files("clamav", "infected_file_is_rejected").needs(&[Debian("clamd", "clamav-daemon")]),
             cargo_test(
@@ -399,6 +400,7 @@ impl Suites<'_> {
         ];
         vec![
             opensearch(),
+            self.counterpart("seaweedfs").needs(&[SEAWEEDFS, BOTO3]),
             stream("nats").needs(&nats),
             stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
             Check::new("history-bench", runs).after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench")),

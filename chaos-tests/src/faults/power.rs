@@ -21,13 +21,7 @@ pub(super) const KINDS: &[Kind] = &[
         takes: Impact::Node,
         lasts_ms: (300, 4000),
         alone: false,
-        make: || {
-            Box::new(PowerLoss {
-                all: false,
-                off: Vec::new(),
-                lost: 0,
-            })
-        },
+        make: || Box::new(PowerLoss::one(None)),
     },
     Kind {
         name: "power-all",
@@ -36,13 +30,7 @@ pub(super) const KINDS: &[Kind] = &[
         takes: Impact::Service,
         lasts_ms: (200, 2000),
         alone: false,
-        make: || {
-            Box::new(PowerLoss {
-                all: true,
-                off: Vec::new(),
-                lost: 0,
-            })
-        },
+        make: || Box::new(PowerLoss::all()),
     },
 ];
 
@@ -50,11 +38,31 @@ pub(super) const KINDS: &[Kind] = &[
 /// exposes writes that are acknowledged before they are durable.
 const BEFORE_THE_CUT: Duration = Duration::from_millis(150);
 
-struct PowerLoss {
+pub(super) struct PowerLoss {
     all: bool,
+    /// The one node that loses power, or `None` to pick it at random.
+    node: Option<u64>,
     off: Vec<u64>,
     /// The number of bytes that were unsynced when the power was cut. Only the fault-injecting file system reports it.
     lost: u64,
+}
+
+impl PowerLoss {
+    pub(super) fn one(node: Option<u64>) -> Self {
+        Self {
+            all: false,
+            node,
+            off: Vec::new(),
+            lost: 0,
+        }
+    }
+
+    pub(super) fn all() -> Self {
+        Self {
+            all: true,
+            ..Self::one(None)
+        }
+    }
 }
 
 #[async_trait(?Send)]
@@ -64,7 +72,9 @@ impl Fault for PowerLoss {
         let can = testbed.awake_among(powered);
         let mut hit = can.clone();
         if !self.all {
-            let Some(node) = any(&can, dice) else { return Ok(None) };
+            let Some(node) = self.node.or_else(|| any(&can, dice)) else {
+                return Ok(None);
+            };
             hit = vec![node];
         }
         if hit.is_empty() {

@@ -10,6 +10,7 @@ use routing::ids::{ConversationId, Epoch};
 use serde_json::{Value, json};
 
 use super::{ALL, Coverage, b_linearizable};
+use crate::archive::ArchiveEvidence;
 use crate::client_log::{ClientLog, OfferNote};
 use crate::deliveries::{CLOSING_RULE_TEXT, Deliveries};
 use crate::history::{Input, Output, Recorder};
@@ -92,6 +93,7 @@ fn well() -> Evidence {
             wrong: Vec::new(),
         }),
         deliveries: None,
+        archive: None,
         client_log,
         history: Vec::new(),
         transcripts: BTreeMap::from([(1, transcripts.clone()), (2, transcripts)]),
@@ -122,7 +124,7 @@ fn correct_run_violates_no_invariant() {
     );
     assert_eq!(verdict.held[&'B'], Coverage::At(0), "the history is empty");
     let letters: BTreeSet<char> = ALL.iter().map(|invariant| invariant.letter).collect();
-    assert_eq!(letters, ('A'..='Q').collect());
+    assert_eq!(letters, ('A'..='R').collect());
 }
 
 #[test]
@@ -362,4 +364,25 @@ fn a_reply_must_be_delivered_or_shown_as_failed() {
     assert_eq!(after_reply(&|all| all.agent_received(&reply)), "Q", "only its echo");
     assert_eq!(after_reply(&|all| all.agent_received(&failure(ONE, 2))), "Q");
     assert_eq!(after_reply(&|all| all.agent_received(&failure(TWO, 3))), "Q");
+}
+
+#[test]
+fn the_archive_must_be_in_use_and_lose_nothing() {
+    let violated_with = |archived, rows_left, wrong: &[&str]| {
+        let found = Found {
+            read: 3,
+            wrong: wrong.iter().map(ToString::to_string).collect(),
+        };
+        violated(|evidence| {
+            evidence.archive = Some(ArchiveEvidence {
+                found,
+                archived,
+                rows_left,
+            })
+        })
+    };
+    assert_eq!(violated_with(2, 0, &[]), "");
+    assert_eq!(violated_with(2, 0, &["a message is lost"]), "R");
+    assert_eq!(violated_with(0, 0, &[]), "R", "nothing was archived");
+    assert_eq!(violated_with(2, 1, &[]), "R", "a transcript was read from the database");
 }

@@ -65,6 +65,10 @@ pub struct RoutingSettings {
     /// start another one continues the customer's newest conversation instead. 0 selects the default of one.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub open_per_channel: u16,
+    /// How long a closed conversation stays in memory after its last change, in milliseconds. 0 selects
+    /// [`crate::limits::EVICT_AFTER_MS`].
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
+    pub evict_after_ms: u64,
     /// The release of the time zone database that `day_starts_ms` was computed with, such as `2026f`. Empty if unknown.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub zones_release: String,

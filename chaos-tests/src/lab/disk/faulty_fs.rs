@@ -9,8 +9,8 @@
 //! ```
 //!
 //! - **No caching.** Files use direct I/O, and the kernel caches no pages, names or attributes. Each call therefore
-//!   costs a round trip of some tens of microseconds. Shared memory mappings are not supported, and nodes do not use
-//!   them.
+//!   costs a round trip of some tens of microseconds. The exception is the search index, which maps its files
+//!   into memory. The kernel caches their pages until the next open.
 //! - **Locks** (`flock`, `fcntl`) are handled by the kernel and released when their process exits.
 //! - **`sync_file_range`** is handled by the kernel and makes nothing durable, as on a real disk.
 //! - **Delayed calls** wait on dedicated threads and do not stall other calls. A slow sync still blocks writes to the

@@ -34,6 +34,11 @@ pub struct RoutingBody {
     #[serde(skip_serializing_if = "routing::json_encoding::is_default")]
     #[schema(maximum = 65535)]
     pub open_per_channel: u16,
+    /// How long a closed conversation stays in memory after its last change, from one second to one hour. It is then
+    /// read from storage when needed, and can be archived. A value of 0 selects one minute.
+    #[serde(skip_serializing_if = "routing::json_encoding::is_default")]
+    #[schema(value_type = Duration)]
+    pub evict_after_ms: u64,
 }
 
 /// A business hours calendar: weekly opening hours in a time zone, with exceptions such as holidays.
@@ -147,6 +152,7 @@ impl From<&RoutingSettings> for RoutingBody {
             time_zone: from.time_zone.clone(),
             fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
+            evict_after_ms: from.evict_after_ms,
         }
     }
 }
@@ -161,6 +167,7 @@ impl From<RoutingBody> for RoutingSettings {
             time_zone: from.time_zone,
             fcr_window_ms: from.fcr_window_ms,
             open_per_channel: from.open_per_channel,
+            evict_after_ms: from.evict_after_ms,
             ..Self::default()
         }
     }

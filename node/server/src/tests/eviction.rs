@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 use engine::executor::CommandExecutor;
 use routing::command::{Author, Body, Command, IdempotencyKey, Principal, Timer};
 use routing::ids::{ConversationId, CustomerId};
-use routing::limits::EVICT_AFTER_MS;
+use routing::limits::{EVICT_AFTER_MIN_MS, EVICT_AFTER_MS};
 use routing::rejection::Rejection;
+use routing::settings::RoutingSettings;
 use runtime::error::EngineError;
 use serde_json::json;
 use testing::{OWN_TENANT, TestNode, customer, supervisor};
@@ -133,4 +134,33 @@ async fn skipped_restore_admits_new_commands_but_never_repeats_one() {
     assert!(!is_in_memory(&rig, id));
     let too_old = EngineError::Rejected(Rejection::TooOld { number: 1 });
     assert_eq!(send(1).await.unwrap_err(), too_old);
+}
+
+#[tokio::test]
+async fn raising_the_eviction_delay_does_not_admit_a_stale_record() {
+    let rig = crate::tests::rig().await;
+    let set_delay = |evict_after_ms| {
+        let settings = RoutingSettings {
+            evict_after_ms,
+            ..RoutingSettings::default()
+        };
+        CommandExecutor::command(&*rig.node, OWN_TENANT, None, Command::PutRouting { settings })
+    };
+    assert!(set_delay(EVICT_AFTER_MIN_MS - 1).await.is_err());
+    set_delay(EVICT_AFTER_MIN_MS).await.unwrap();
+    let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    close(&rig, id).await;
+    let restore = {
+        let state = rig.node.state.read();
+        let closed = state.tenant(OWN_TENANT).unwrap().closed(id).unwrap();
+        closed.into_restore(state.at_ms())
+    };
+    evict_after(&rig, id, EVICT_AFTER_MIN_MS);
+    set_delay(EVICT_AFTER_MS).await.unwrap();
+
+    let refused = CommandExecutor::command(&*rig.node, OWN_TENANT, None, restore).await;
+    assert!(
+        matches!(refused, Err(EngineError::Rejected(Rejection::StaleVersion { .. }))),
+        "{refused:?}"
+    );
 }

@@ -122,6 +122,13 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
     validate::text("time_zone", &settings.time_zone)?;
     validate::text("zones_release", &settings.zones_release)?;
     validate::duration("fcr_window_ms", settings.fcr_window_ms)?;
+    let allowed = limits::EVICT_AFTER_MIN_MS..=limits::EVICT_AFTER_MAX_MS;
+    if settings.evict_after_ms != 0 && !allowed.contains(&settings.evict_after_ms) {
+        return Err(validate::invalid(
+            "evict_after_ms",
+            "must be from one second to one hour",
+        ));
+    }
     days(&settings.day_starts_ms)?;
     let now = d.routing();
     let mut settings = settings.clone();

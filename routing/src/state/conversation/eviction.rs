@@ -1,11 +1,11 @@
 //! Evicting closed conversations from memory, and restoring them.
 //!
-//! A closed conversation is evicted [`limits::EVICT_AFTER_MS`] after its last change. A command that needs it is then
+//! A closed conversation is evicted the tenant's `evict_after_ms` after its last change. A command that needs it is then
 //! rejected with [`Rejection::Evicted`], and its proposer reads the stored conversation, proposes
 //! [`Command::Restore`](crate::command::Command::Restore) and repeats the command.
 //!
 //! A record that is read after such a rejection can only become stale if the conversation is restored and evicted
-//! again. That takes at least [`limits::EVICT_AFTER_MS`], so the state accepts a record for no longer than that.
+//! again. That takes at least `evict_after_ms`, so the state accepts a record for no longer than that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,9 +53,25 @@ pub(crate) fn schedule(d: &mut Draft<'_>) {
     }
 }
 
+fn evict_after_ms(tenant: &Tenant) -> u64 {
+    match tenant.routing().evict_after_ms {
+        0 => limits::EVICT_AFTER_MS,
+        after_ms => after_ms,
+    }
+}
+
+/// Returns the shortest time for which a conversation that was restored since `since_ms` has stayed in memory.
+fn shortest_stay_ms(tenant: &Tenant, since_ms: Millis) -> u64 {
+    // An earlier policy may have had a shorter delay.
+    if tenant.policies().last().is_some_and(|last| last.at_ms >= since_ms) {
+        return limits::EVICT_AFTER_MIN_MS;
+    }
+    evict_after_ms(tenant)
+}
+
 fn evict_at_ms(tenant: &Tenant, row: &Conversation, at_ms: Millis) -> Millis {
     let needed_ms = outbox::next_deadline_ms(row).unwrap_or(0).max(at_ms);
-    let due_ms = needed_ms.saturating_add(limits::EVICT_AFTER_MS);
+    let due_ms = needed_ms.saturating_add(evict_after_ms(tenant));
     match may_need_forwarding(tenant, row) {
         true => due_ms.max(recent_until_ms(row)),
         false => due_ms,
@@ -189,7 +205,7 @@ pub(crate) fn restore(
     if tenant.keys().is_erased(id) {
         return Err(Rejection::UnknownConversation(id));
     }
-    if read_at_ms > at_ms || at_ms - read_at_ms >= limits::EVICT_AFTER_MS {
+    if read_at_ms > at_ms || at_ms - read_at_ms >= shortest_stay_ms(tenant, read_at_ms) {
         return Err(Rejection::StaleVersion {
             expected: read_at_ms,
             current: at_ms,

@@ -246,6 +246,12 @@ impl Shared {
         state.tree.opened(number)
     }
 
+    /// Returns whether a file belongs to the search index.
+    fn is_mapped(&self, number: u64) -> bool {
+        let path = self.lock().tree.path(number);
+        path.is_ok_and(|path| path.starts_with("data/search"))
+    }
+
     fn close(&self, number: u64) {
         self.lock().tree.closed(number);
     }

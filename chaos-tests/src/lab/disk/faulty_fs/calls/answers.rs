@@ -161,6 +161,8 @@ impl Filesystem for Layer {
 
     fn open(&self, _: &Request, node: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         match self.0.open(node.0) {
+            // The kernel refuses a shared mapping of a file that uses direct I/O.
+            Ok(()) if self.0.is_mapped(node.0) => reply.opened(NO_HANDLE, FopenFlags::empty()),
             Ok(()) => reply.opened(NO_HANDLE, FopenFlags::FOPEN_DIRECT_IO),
             Err(error) => reply.error(error.into()),
         }

@@ -27,6 +27,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
@@ -34,6 +35,16 @@ from node import ROOT, Node, free_ports, wait_for
 
 FIRES_WITHIN = 90
 OVER_WITHIN = 120
+# A conversation leaves memory, and can be sealed, about a minute after it closes.
+EVICTED_WITHIN = 180
+# The thresholds that are lowered to save time.
+THRESHOLDS = {
+    "lag_entries > 10000": "lag_entries > 100",
+    "wait_seconds > 60": "wait_seconds > 3",
+    "lag_seconds > 3600": "lag_seconds > 3",
+    "age_seconds > 10800": "age_seconds > 10",
+    "index_lag_seconds > 300": "index_lag_seconds > 10",
+}
 FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
 
 
@@ -76,6 +87,10 @@ class Server(Node):
         self.process = subprocess.Popen(words, env=self.environment | environment, stdout=log, stderr=log)
         wait_for(f"{self.admin}/livez")
 
+    @property
+    def data(self):
+        return Path(re.search('data_dir = "(.*)"', self.file.read_text())[1])
+
     def kill(self):
         self.process.kill()
         self.process.wait()
@@ -94,8 +109,8 @@ class Cluster:
         subprocess.run(words, input=DISK, text=True, check=True)
         self.certify(400)
         https = f'api_tls_cert_file = "{folder}/page.pem"\napi_tls_key_file = "{folder}/page.key"\n'
-        encryption = f'[encryption]\nkeys = [{{ name = "check", key = "{secrets.token_hex(32)}" }}]\n'
-        self.nodes = [Server(kaiwa, folder, number, more=encryption) for number in (1, 2, 3)]
+        self.encryption = f'[encryption]\nkeys = [{{ name = "check", key = "{secrets.token_hex(32)}" }}]\n'
+        self.nodes = [Server(kaiwa, folder, number, more=self.encryption) for number in (1, 2, 3)]
         one, two, three = self.nodes
         one.file.write_text(one.file.read_text().replace("[tls]", https + "[tls]"))
         three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
@@ -104,6 +119,7 @@ class Cluster:
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
             # One scenario slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/operators/storage.md).
             node.environment |= {"KAIWA_CLUSTER__ELECTION_MIN_MS": "1000", "KAIWA_CLUSTER__ELECTION_MAX_MS": "1400"}
+            node.environment["KAIWA_ARCHIVE__SEAL_AFTER_S"] = "1"
             node.start()
         members = [word for node in self.nodes for word in ("--node", f"{node.number}=127.0.0.1:{node.cluster}")]
         one.run("cluster", "init", *members)
@@ -127,7 +143,7 @@ class Cluster:
         rules = (ROOT / "ops/prometheus/alerts.yml").read_text()
         rules = re.sub(r"\n +for: .*", "", re.sub(r"\[\d+[mh]\]", "[20s]", rules))
         rules = re.sub(r"offset \d+[mh]", "offset 20s", rules)
-        for much, less in (("lag_entries > 10000", "lag_entries > 100"), ("wait_seconds > 60", "wait_seconds > 3"), ("lag_seconds > 3600", "lag_seconds > 3")):
+        for much, less in THRESHOLDS.items():
             assert much in rules, much
             rules = rules.replace(much, less)
         (self.folder / "alerts.yml").write_text(rules)
@@ -331,8 +347,7 @@ def storage_fails(cluster):
 def files_damaged(cluster):
     node = cluster.nodes[2]
     node.kill()
-    data = Path(re.search('data_dir = "(.*)"', node.file.read_text())[1])
-    for file in (data / "rows").rglob("*"):
+    for file in (node.data / "rows").rglob("*"):
         if file.is_file():
             content = bytearray(file.read_bytes())
             for at in range(len(content) // 2, len(content), 64):
@@ -563,6 +578,147 @@ def quota_reached(cluster):
     cluster.nodes[1].ask("PUT", quotas, {"requests_per_second": None})
 
 
+def stream_behind(cluster):
+    [port] = free_ports(1)
+    tenant = f"/v1/admin/tenants/{cluster.tenant}"
+    stream = {"broker": "nats", "servers": [f"127.0.0.1:{port}"], "topic": "kaiwa", "plaintext": True}
+    cluster.nodes[0].ask("PUT", f"{tenant}/resources/stream/warehouse", stream)
+    change_skills(cluster, 2)
+    yield
+    streams = cluster.nodes[0].ask("GET", f"{tenant}/streams")["streams"]
+    assert streams[0]["state"] == "failing", streams
+    cluster.nodes[0].ask("DELETE", f"{tenant}/resources/stream/warehouse")
+
+
+def begin_and_close(cluster, name, count=1):
+    """Starts and closes `count` conversations, each with its own customer."""
+    for number in range(count):
+        customer = cluster.token("customer", f"{name}-{number}")
+        cluster.call("POST", f"/v1/conversations/{begin(cluster, customer)}/close", customer, {})
+
+
+class RejectingReceiver(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_error(400)
+
+    def log_message(self, *_):
+        pass
+
+
+def events_rejected(cluster):
+    receiver = ThreadingHTTPServer(("127.0.0.1", 0), RejectingReceiver)
+    threading.Thread(target=receiver.serve_forever, daemon=True).start()
+    tenant = f"/v1/admin/tenants/{cluster.tenant}"
+    cluster.nodes[0].ask("PUT", f"{tenant}/resources/secret/crm", {"value": "whsec_" + "A" * 43 + "="})
+    hook = {"url": f"http://127.0.0.1:{receiver.server_port}/", "secrets": ["crm"]}
+    cluster.nodes[0].ask("PUT", f"{tenant}/resources/webhook/rejecting", hook)
+    # A webhook dead-letters its oldest events when those of more than 150 conversations are failing.
+    begin_and_close(cluster, "visitor-rejected", 160)
+    yield
+    webhooks = cluster.nodes[0].ask("GET", f"{tenant}/webhooks")["webhooks"]
+    assert webhooks[0]["dead_lettered"] > 0, webhooks
+    cluster.nodes[0].ask("DELETE", f"{tenant}/resources/webhook/rejecting")
+    receiver.shutdown()
+
+
+def sealing_fails(cluster):
+    fail(cluster, "archive::built", "return")
+    begin_and_close(cluster, "visitor-unsealed")
+    waiting = until(lambda: cluster.asked("kaiwa_archive_unsealed_conversations > 0"), EVICTED_WITHIN)
+    assert waiting is not None, "the closed conversation did not leave memory"
+    yield
+    fail(cluster, "archive::built", "off")
+
+
+def archive_objects(cluster):
+    """Returns the files of the tenant's archive on all nodes. Waits for a conversation to be sealed if a node has none."""
+
+    def files():
+        return [list((node.data / "archive" / cluster.tenant).glob("obj_*")) for node in cluster.nodes]
+
+    if not all(files()):
+        begin_and_close(cluster, "visitor-sealed")
+        assert until(lambda: all(files()), EVICTED_WITHIN) is not None, "nothing was sealed"
+    return [file for of_node in files() for file in of_node]
+
+
+def scrub(cluster):
+    """Verifies the archive. The command fails if it finds damage."""
+    with suppress(RuntimeError):
+        cluster.nodes[0].run("archive", "scrub")
+
+
+def archive_unreadable(cluster):
+    archive_objects(cluster)
+    directory, aside = cluster.nodes[0].data / "archive" / cluster.tenant, cluster.folder / "archive-aside"
+    directory.rename(aside)
+    # A file in the directory's place makes every operation fail, even for root.
+    directory.touch()
+    scrub(cluster)
+    yield
+    directory.unlink()
+    aside.rename(directory)
+
+
+def archive_damaged(cluster):
+    # Rewriting replaces objects, so it must not run while they are being damaged.
+    fail(cluster, "archive::rewriting", "return")
+    backup = {file: file.read_bytes() for file in archive_objects(cluster)}
+    for file, content in backup.items():
+        file.write_bytes(bytes(len(content)))
+    scrub(cluster)
+    yield
+    for file, content in backup.items():
+        file.write_bytes(content)
+    cluster.nodes[0].run("archive", "scrub")
+    fail(cluster, "archive::rewriting", "off")
+
+
+def search_engine_down(cluster):
+    [port] = free_ports(1)
+    for node in cluster.nodes:
+        reconfigure(node, KAIWA_SEARCH__OPENSEARCH_URL=f"http://127.0.0.1:{port}")
+    begin_and_close(cluster, "visitor-unindexed")
+    yield
+    for node in cluster.nodes:
+        reconfigure(node)
+
+
+def new_node_freezes(cluster):
+    first = cluster.nodes[0]
+    node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
+    node.environment = first.environment | {"KAIWA_TEST_DISK": f"{cluster.folder}/disk-4"}
+    # A slow disk keeps the node in the first phase for long enough to freeze it there.
+    node.disk("slow")
+    node.start()
+    cluster.nodes.append(node)
+    adding = threading.Thread(target=first.run, args=("cluster", "add-node", "4", f"127.0.0.1:{node.cluster}"))
+    adding.start()
+
+    def is_waiting():
+        statuses = [member.ask("GET", "/v1/admin/cluster/status") for member in cluster.nodes[:3]]
+        return any(replica["phase"] == "waiting" for status in statuses for replica in status["catching_up"])
+
+    assert until(is_waiting, 60, every=0.02) is not None, "the status does not show the new node"
+    node.process.send_signal(signal.SIGSTOP)
+    yield
+    node.disk(None)
+    node.process.send_signal(signal.SIGCONT)
+    adding.join()
+    first.run("cluster", "remove-node", "4")
+    cluster.nodes.pop().kill()
+
+
+def commands_undecryptable(cluster):
+    customer = cluster.token("customer", "visitor-undecryptable")
+    fail(cluster, "log::undecryptable", "return")
+    status, answer = cluster.call("POST", "/v1/conversations", customer, {"message": {"text": "Hello?"}})
+    assert status != 200, answer
+    yield
+    fail(cluster, "log::undecryptable", "off")
+
+
 # The scenario for each alert. A scenario is a generator that injects a fault, yields until the alert fires, and then applies the fix.
 WALKS = {
     # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store and would not start.
@@ -601,16 +757,27 @@ WALKS = {
     "KaiwaEncryptionKeyMissing": encryption_key_missing,
     "KaiwaAccountEmailFailing": mail_server_down,
     "KaiwaQuotaReached": quota_reached,
+    "KaiwaStreamLagHigh": stream_behind,
+    "KaiwaEventsUndelivered": events_rejected,
+    "KaiwaArchiveLagHigh": sealing_fails,
+    "KaiwaArchiveStoreFailing": archive_unreadable,
+    "KaiwaArchiveErrors": archive_unreadable,
+    "KaiwaArchiveDamaged": archive_damaged,
+    "KaiwaIndexLagHigh": search_engine_down,
+    "KaiwaIndexErrors": search_engine_down,
+    "KaiwaCatchUpStalled": new_node_freezes,
+    # Must run last. A node that replayed its log without the failpoint would accept the commands that the others rejected.
+    "KaiwaCommandsUndecryptable": commands_undecryptable,
 }
 
 
-def until(is_so, seconds):
+def until(is_so, seconds, every=0.5):
     """Polls `is_so` until it is true. Returns the elapsed seconds, or None if `seconds` pass first."""
     began = time.monotonic()
     while time.monotonic() < began + seconds:
         if is_so():
             return time.monotonic() - began
-        time.sleep(0.5)
+        time.sleep(every)
     return None
 
 

@@ -94,6 +94,10 @@ spec:
             - name: KAIWA_ADMIN_KEY
               valueFrom:
                 secretKeyRef: { name: kaiwa-admin, key: key }
+            # To keep the archive in a bucket instead of on every pod's volume (docs/operators/archive.md):
+            # - { name: KAIWA_ARCHIVE__URL, value: "s3://archive/kaiwa" }
+            # - { name: KAIWA_ARCHIVE__ACCESS_KEY, valueFrom: { secretKeyRef: { name: kaiwa-archive, key: access-key } } }
+            # - { name: KAIWA_ARCHIVE__SECRET_KEY, valueFrom: { secretKeyRef: { name: kaiwa-archive, key: secret-key } } }
           ports:
             - { name: cluster, containerPort: 7000 }
             - { name: api, containerPort: 8000 }
@@ -130,5 +134,6 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
+        # Also holds the archive and the search index, which grow with history. Use a storage class that allows expansion.
         resources:
           requests: { storage: 20Gi }

@@ -249,3 +249,158 @@ tests:
               summary: Requests are rejected because a tenant has reached a quota
               runbook: docs/operators/runbooks.md#kaiwaquotareached
       - { eval_time: 55m, alertname: KaiwaQuotaReached }
+
+  - name: a catch-up fires an alert only while neither a transfer nor a fetch makes progress
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_catch_up_replicas{instance="a", shard="1"}', values: '1x90 0x10' }
+      - { series: 'kaiwa_raft_catch_up_sent_bytes_total{instance="a", shard="1"}', values: '0+1000x30 30000x70' }
+      - { series: 'kaiwa_archive_pending_bytes{instance="d"}', values: '9000x30 9000-100x30 6000x40' }
+    alert_rule_test:
+      - { eval_time: 60m, alertname: KaiwaCatchUpStalled }
+      - eval_time: 85m
+        alertname: KaiwaCatchUpStalled
+        exp_alerts:
+          - exp_labels: { instance: a, shard: "1", severity: ticket }
+            exp_annotations:
+              summary: A replica of shard 1 is not catching up
+              runbook: docs/operators/runbooks.md#kaiwacatchupstalled
+      - { eval_time: 95m, alertname: KaiwaCatchUpStalled }
+
+  - name: undecryptable commands fire an alert unless a tenant was just deleted
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_commands_undecryptable_total{instance="a"}', values: '0x9 2x79 3x30' }
+      - { series: 'kaiwa_tenants_deleted_total{instance="b"}', values: '0x9 1x110' }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: KaiwaCommandsUndecryptable }
+      - eval_time: 95m
+        alertname: KaiwaCommandsUndecryptable
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a rejected commands that it could not decrypt
+              runbook: docs/operators/runbooks.md#kaiwacommandsundecryptable
+      - { eval_time: 110m, alertname: KaiwaCommandsUndecryptable }
+
+  - name: a stream that is an hour behind fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_stream_lag_seconds{instance="a", tenant="acme"}', values: '0+60x80 0x10' }
+    alert_rule_test:
+      - { eval_time: 59m, alertname: KaiwaStreamLagHigh }
+      - eval_time: 70m
+        alertname: KaiwaStreamLagHigh
+        exp_alerts:
+          - exp_labels: { instance: a, tenant: acme, severity: ticket }
+            exp_annotations:
+              summary: A stream of acme is more than an hour behind
+              runbook: docs/operators/runbooks.md#kaiwastreamlaghigh
+      - { eval_time: 85m, alertname: KaiwaStreamLagHigh }
+
+  - name: one undelivered event fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_events_undelivered_total{instance="a", reason="expired"}', values: '0x10 1x80' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaEventsUndelivered }
+      - eval_time: 15m
+        alertname: KaiwaEventsUndelivered
+        exp_alerts:
+          - exp_labels: { instance: a, reason: expired, severity: ticket }
+            exp_annotations:
+              summary: 'a gave up on delivering events: expired'
+              runbook: docs/operators/runbooks.md#kaiwaeventsundelivered
+      - { eval_time: 80m, alertname: KaiwaEventsUndelivered }
+
+  - name: overdue sealing fires an alert, but the regular wait does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_archive_unsealed_age_seconds{instance="a"}', values: '0+60x60 0+60x200 0x10' }
+    alert_rule_test:
+      - { eval_time: 60m, alertname: KaiwaArchiveLagHigh }
+      - eval_time: 255m
+        alertname: KaiwaArchiveLagHigh
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a is not sealing closed conversations
+              runbook: docs/operators/runbooks.md#kaiwaarchivelaghigh
+      - { eval_time: 265m, alertname: KaiwaArchiveLagHigh }
+
+  - name: a failing store fires an alert, but one failure or a missing object does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_archive_store_requests_total{instance="a", op="put", outcome="unavailable"}', values: '0 1x19 2+1x20 22x20' }
+      - { series: 'kaiwa_archive_store_requests_total{instance="b", op="get", outcome="not_found"}', values: '0+1x62' }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: KaiwaArchiveStoreFailing }
+      - eval_time: 35m
+        alertname: KaiwaArchiveStoreFailing
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a cannot use the directory or bucket of the archive
+              runbook: docs/operators/runbooks.md#kaiwaarchivestorefailing
+      - { eval_time: 55m, alertname: KaiwaArchiveStoreFailing }
+
+  - name: lasting archive errors fire an alert, but those of a failover do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_archive_errors_total{instance="a", step="rewrite"}', values: '0 3x39 4+1x40 44x20' }
+    alert_rule_test:
+      - { eval_time: 35m, alertname: KaiwaArchiveErrors }
+      - eval_time: 75m
+        alertname: KaiwaArchiveErrors
+        exp_alerts:
+          - exp_labels: { instance: a, step: rewrite, severity: ticket }
+            exp_annotations:
+              summary: 'Archive maintenance keeps failing on a: rewrite'
+              runbook: docs/operators/runbooks.md#kaiwaarchiveerrors
+      - { eval_time: 100m, alertname: KaiwaArchiveErrors }
+
+  - name: a damaged object fires an alert until it is repaired
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_archive_damaged_objects{instance="a", damage="corrupt"}', values: '0x9 1x19 0x10' }
+      - { series: 'kaiwa_archive_damaged_objects{instance="a", damage="missing"}', values: '0x40' }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: KaiwaArchiveDamaged }
+      - eval_time: 20m
+        alertname: KaiwaArchiveDamaged
+        exp_alerts:
+          - exp_labels: { instance: a, damage: corrupt, severity: page }
+            exp_annotations:
+              summary: a has no intact copy of corrupt archive objects
+              runbook: docs/operators/runbooks.md#kaiwaarchivedamaged
+      - { eval_time: 35m, alertname: KaiwaArchiveDamaged }
+
+  - name: an index that stays behind fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_index_lag_seconds{instance="a", tenant="acme"}', values: '0+60x20 0x10' }
+    alert_rule_test:
+      - { eval_time: 8m, alertname: KaiwaIndexLagHigh }
+      - eval_time: 15m
+        alertname: KaiwaIndexLagHigh
+        exp_alerts:
+          - exp_labels: { instance: a, tenant: acme, severity: page }
+            exp_annotations:
+              summary: The search index of acme is behind on a
+              runbook: docs/operators/runbooks.md#kaiwaindexlaghigh
+      - { eval_time: 25m, alertname: KaiwaIndexLagHigh }
+
+  - name: lasting index errors fire an alert, but a single one does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_index_errors_total{instance="a", op="write"}', values: '0 1x19 2+1x20 22x20' }
+    alert_rule_test:
+      - { eval_time: 17m, alertname: KaiwaIndexErrors }
+      - eval_time: 40m
+        alertname: KaiwaIndexErrors
+        exp_alerts:
+          - exp_labels: { instance: a, op: write, severity: ticket }
+            exp_annotations:
+              summary: 'The search index keeps failing on a: write'
+              runbook: docs/operators/runbooks.md#kaiwaindexerrors
+      - { eval_time: 60m, alertname: KaiwaIndexErrors }

@@ -108,6 +108,21 @@ groups:
         annotations:
           summary: 'Nodes are running different builds'
           runbook: docs/operators/runbooks.md#kaiwaversionmismatch
+      - alert: KaiwaCatchUpStalled
+        expr: 'kaiwa_raft_catch_up_replicas > 0 unless on (instance, shard) rate(kaiwa_raft_catch_up_sent_bytes_total[5m]) > 0 unless on () delta(kaiwa_archive_pending_bytes[5m]) < 0'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A replica of shard {{ $labels.shard }} is not catching up'
+          runbook: docs/operators/runbooks.md#kaiwacatchupstalled
+      # Commands that were in flight when their tenant was deleted cannot be decrypted, which is harmless.
+      - alert: KaiwaCommandsUndecryptable
+        expr: 'increase(kaiwa_commands_undecryptable_total[10m]) > 0 unless on () increase(kaiwa_tenants_deleted_total[1h]) > 0'
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} rejected commands that it could not decrypt'
+          runbook: docs/operators/runbooks.md#kaiwacommandsundecryptable
   - name: kaiwa-routing
     rules:
       - alert: KaiwaQueueStuck
@@ -183,6 +198,64 @@ groups:
         annotations:
           summary: 'A webhook of {{ $labels.tenant }} is more than an hour behind'
           runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh
+      - alert: KaiwaStreamLagHigh
+        expr: 'kaiwa_stream_lag_seconds > 3600'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A stream of {{ $labels.tenant }} is more than an hour behind'
+          runbook: docs/operators/runbooks.md#kaiwastreamlaghigh
+      - alert: KaiwaEventsUndelivered
+        expr: 'sum by (instance, reason) (increase(kaiwa_events_undelivered_total[1h])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} gave up on delivering events: {{ $labels.reason }}'
+          runbook: docs/operators/runbooks.md#kaiwaeventsundelivered
+  - name: kaiwa-history
+    rules:
+      # The threshold is three times the default of `archive.seal_after_s`. Change them together.
+      - alert: KaiwaArchiveLagHigh
+        expr: 'kaiwa_archive_unsealed_age_seconds > 10800'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is not sealing closed conversations'
+          runbook: docs/operators/runbooks.md#kaiwaarchivelaghigh
+      - alert: KaiwaArchiveStoreFailing
+        expr: 'sum by (instance) (increase(kaiwa_archive_store_requests_total{outcome="unavailable"}[5m])) > 0'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use the directory or bucket of the archive'
+          runbook: docs/operators/runbooks.md#kaiwaarchivestorefailing
+      - alert: KaiwaArchiveErrors
+        expr: 'sum by (instance, step) (increase(kaiwa_archive_errors_total[10m])) > 0'
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Archive maintenance keeps failing on {{ $labels.instance }}: {{ $labels.step }}'
+          runbook: docs/operators/runbooks.md#kaiwaarchiveerrors
+      - alert: KaiwaArchiveDamaged
+        expr: 'kaiwa_archive_damaged_objects > 0'
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} has no intact copy of {{ $labels.damage }} archive objects'
+          runbook: docs/operators/runbooks.md#kaiwaarchivedamaged
+      - alert: KaiwaIndexLagHigh
+        expr: 'kaiwa_index_lag_seconds > 300'
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'The search index of {{ $labels.tenant }} is behind on {{ $labels.instance }}'
+          runbook: docs/operators/runbooks.md#kaiwaindexlaghigh
+      - alert: KaiwaIndexErrors
+        expr: 'sum by (instance, op) (increase(kaiwa_index_errors_total[10m])) > 0'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The search index keeps failing on {{ $labels.instance }}: {{ $labels.op }}'
+          runbook: docs/operators/runbooks.md#kaiwaindexerrors
   - name: kaiwa-security
     rules:
       - alert: KaiwaSignInFailuresHigh

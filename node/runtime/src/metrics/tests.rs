@@ -336,6 +336,7 @@ fn alerts_and_dashboards_use_existing_buckets() {
     for file in [
         "prometheus/alerts.yml",
         "grafana/kaiwa-cluster.json",
+        "grafana/kaiwa-history.json",
         "grafana/kaiwa-overview.json",
         "grafana/kaiwa-security.json",
     ] {

@@ -17,6 +17,7 @@ mod campaign;
 mod catch_up;
 mod cluster;
 mod explain;
+mod export;
 mod feed;
 mod import;
 mod mcp;
@@ -130,6 +131,9 @@ enum Command {
     Replay(replay::ReplayCommand),
     /// Report KPIs such as service level, wait time, handling time and occupancy
     Report(report::ReportArgs),
+    /// Export a tenant's facts for analytics
+    #[command(subcommand)]
+    Export(export::ExportCommand),
     /// Start a training session for a new agent, with simulated customers in a separate tenant
     Practice(practice::PracticeArgs),
     /// Issue access tokens for customers, agents and supervisors
@@ -294,6 +298,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Import(args) => import::run(&args),
         Command::Mcp(args) => mcp::run(args),
         Command::Report(args) => report::run(&args),
+        Command::Export(command) => block_on(export::run(command))?,
         Command::Token(command) => token::run(command),
         Command::Practice(args) => practice::run(args),
         Command::Explain(args) => block_on(explain::run(&args))?,

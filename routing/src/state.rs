@@ -39,7 +39,7 @@ use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
 pub use platform::import::validate_import;
-pub use report::{RecentReport, WaitingClass};
+pub use report::{ConversationSummary, RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
 pub use rows::tenant::Tenant;

@@ -401,6 +401,8 @@ impl Suites<'_> {
         vec![
             opensearch(),
             self.counterpart("seaweedfs").needs(&[SEAWEEDFS, BOTO3]),
+            self.with_binary("duckdb", Step::new("python3 chaos-tests/counterparts/analytics.py"))
+                .needs(&[PYTHON, Conda("duckdb", "duckdb-cli=1.5")]),
             stream("nats").needs(&nats),
             stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
             Check::new("history-bench", runs).after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench")),

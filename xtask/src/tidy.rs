@@ -52,7 +52,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
         "demo",
         "client cluster gateway local-cluster policy protocol routing runtime",
     ),
-    ("kaiwa", "api archive bridge demo engine gateway replay server"),
+    (
+        "kaiwa",
+        "analytics api archive bridge demo engine gateway replay server",
+    ),
     ("bench", "client cluster local-cluster policy protocol routing"),
     ("chaos-tests", "client cluster local-cluster protocol routing"),
     ("fuzz", "channels engine"),

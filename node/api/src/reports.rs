@@ -352,8 +352,8 @@ pub async fn own_intraday(
 /// The report includes CSAT, NPS, comments and orders for the conversations that started in the range.
 ///
 /// # Errors
-/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty or longer
-/// than 400 days, and `too_large` if the report exceeds its row limit.
+/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty,
+/// and `too_large` if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
     responses((status = 200, body = FeedbackReport)),

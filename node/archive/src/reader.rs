@@ -1,6 +1,6 @@
 //! Cached reads of single blocks.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,6 +16,8 @@ use crate::source::Source;
 const METADATA_GUESS_BYTES: u64 = 4 << 10;
 /// Bounds the first request for a footer, because an object's items need not be blocks.
 const FOOTER_GUESS_MAX_BYTES: u64 = 4 << 20;
+/// The most that [`Reader::prefetch`] requests.
+const PREFETCH_MAX_BYTES: u64 = 2 << 20;
 
 /// Reads footers and blocks from a [`Source`], verifies their checksums and caches them. Clones share the caches.
 ///
@@ -74,6 +76,46 @@ impl Reader {
         };
         let block = self.0.blocks.get_or_load((tenant, object.id, key), load).await;
         block.map(Some).inspect_err(|error| self.report(tenant, error))
+    }
+
+    /// Caches the blocks with keys in a range, or the first 2 MiB of them, with one request. A scan of a bucket would
+    /// otherwise wait for each block.
+    ///
+    /// # Errors
+    /// Fails if the source fails or the footer is damaged. A damaged block is left for [`Self::block`] to report.
+    pub async fn prefetch(
+        &self,
+        tenant: TenantId,
+        object: &ArchiveObject,
+        keys: RangeInclusive<u128>,
+    ) -> Result<(), ArchiveError> {
+        let footer = self.footer(tenant, object).await?;
+        let mut blocks: Vec<(u128, Range<u64>)> = Vec::new();
+        for &key in &footer.keys()[footer.keys().partition_point(|key| key < keys.start())..] {
+            let Some(range) = footer.range(key).filter(|_| key <= *keys.end()) else {
+                break;
+            };
+            if blocks.is_empty() && self.cached_block(tenant, object, key).is_some() {
+                continue;
+            }
+            if range.end - blocks.first().map_or(range.start, |(_, first)| first.start) > PREFETCH_MAX_BYTES {
+                break;
+            }
+            blocks.push((key, range));
+        }
+        let (Some((_, first)), Some((_, last))) = (blocks.first(), blocks.last()) else {
+            return Ok(());
+        };
+        let offset = first.start;
+        let stored = self.fetch(tenant, object, offset..last.end).await?;
+        for (key, range) in blocks {
+            let part = &stored[(range.start - offset) as usize..(range.end - offset) as usize];
+            if let Ok(block) = verify_block(object.id, key, part).map(Bytes::copy_from_slice) {
+                let load = std::future::ready(Ok(block));
+                self.0.blocks.get_or_load((tenant, object.id, key), load).await?;
+            }
+        }
+        Ok(())
     }
 
     fn report(&self, tenant: TenantId, error: &ArchiveError) {

@@ -18,7 +18,9 @@ mod contact_scope;
 mod contacts;
 mod conversations;
 pub mod customers;
+mod days;
 mod evicted;
+mod facts;
 pub mod feedback;
 mod files;
 mod import;
@@ -33,6 +35,7 @@ mod repeats;
 mod replica;
 mod reports;
 mod resources;
+mod scores;
 mod search;
 mod segments;
 mod settings;
@@ -60,7 +63,9 @@ pub use crate::query::agents::*;
 pub use crate::query::contact_scope::*;
 pub use crate::query::contacts::*;
 pub use crate::query::conversations::*;
+pub use crate::query::days::*;
 pub use crate::query::evicted::*;
+pub use crate::query::facts::*;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
 pub use crate::query::kpis::*;
@@ -73,6 +78,7 @@ pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
 pub use crate::query::resources::*;
+pub use crate::query::scores::*;
 pub use crate::query::search::*;
 pub use crate::query::settings::*;
 
@@ -280,6 +286,11 @@ queries! {
         ErasedFiles: Plain -> ErasedFilesPage,
         Holds: Plain -> Vec<HoldRecord>,
         IsHeld: Plain -> bool,
+        FeedbackScores: Scan -> ScorePage,
+        ConversationFacts: Scan -> FactPage,
+        PresenceFacts: Scan -> Vec<(AgentId, Millis, Presence)>,
+        StoredDays: Scan -> Box<DayList>,
+        ChangedDays: Scan -> DayChanges,
         ImportCount: Plain -> u64,
         ImportCheck: Scan -> Vec<ImportTarget>,
         ResolveNames: Plain -> Vec<ResolvedName>,

@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use self::builder::within;
 pub(crate) use self::builder::{Directory, ReportBuilder};
 pub use self::request::{Grouping, Intervals, LineKey, ReportLine, ReportQuery};
+pub(crate) use self::rollup::changed_days;
 
 /// Returns the members of the scope's queues, or `None` if the scope is unlimited.
 fn agents_in(tenant: &Tenant, scope: &QueueScope) -> Option<BTreeSet<AgentId>> {

@@ -2,6 +2,7 @@
 
 pub mod applied_events;
 pub mod block;
+pub mod feedback;
 pub mod log_codec;
 pub mod log_encryption;
 pub mod report_rows;

@@ -25,7 +25,7 @@ use ipnet::IpNet;
 use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};
 use tracing_subscriber::EnvFilter;
 
-pub use self::archive::{ArchiveSettings, S3_SCHEME, S3Options};
+pub use self::archive::{AnalyticsSettings, ArchiveSettings, S3_SCHEME, S3Options};
 use self::settings::{SECTIONS, SETTINGS, Setting};
 use crate::egress::Allowlist;
 
@@ -311,6 +311,8 @@ pub struct NodeConfig {
     pub files: FileSettings,
     /// The settings for archiving closed conversations.
     pub archive: ArchiveSettings,
+    /// The settings for the continuous export of Parquet files.
+    pub analytics: AnalyticsSettings,
     /// The private destinations that tenants may configure (`egress.allow`).
     pub egress: Allowlist,
     /// The mail server for invitations and password resets.
@@ -567,6 +569,7 @@ impl<'a> Draft<'a> {
         self.finish_origins(errors);
         self.finish_files(errors);
         self.finish_archive(errors);
+        self.finish_analytics(errors);
         self.finish_mail(errors);
         self.finish_search(errors);
         self.finish_tls(errors);
@@ -709,6 +712,24 @@ impl<'a> Draft<'a> {
         }
         if !archive.is_bucket() && archive.url.as_ref().is_some_and(|url| !url.starts_with('/')) {
             let path = "archive.url";
+            let hint = "use `s3://bucket/prefix` or the absolute path of a directory";
+            errors.add(self.place_of(path), path, "not a bucket or a directory", hint);
+        }
+    }
+
+    fn finish_analytics(&self, errors: &mut InputErrors) {
+        let (analytics, path) = (&self.config.analytics, "analytics.url");
+        let Some(url) = &analytics.url else { return };
+        if url.starts_with(S3_SCHEME) {
+            let keys = [
+                ("analytics.access_key", analytics.s3.access_key.is_some()),
+                ("analytics.secret_key", analytics.s3.secret_key.is_some()),
+            ];
+            for (path, _) in keys.iter().filter(|(_, given)| !given) {
+                let hint = "this setting is required when `analytics.url` names a bucket";
+                errors.add(InputLocation::File, path, "missing", hint);
+            }
+        } else if !url.starts_with('/') {
             let hint = "use `s3://bucket/prefix` or the absolute path of a directory";
             errors.add(self.place_of(path), path, "not a bucket or a directory", hint);
         }

@@ -52,8 +52,6 @@ pub const REPLAY_HOURS_MAX: u64 = 32 * 24;
 pub const REPLAY_CONVERSATIONS_MAX: usize = 20_000;
 /// The total time allowed for all simulation runs of one replay.
 pub const REPLAY_DEADLINE: Duration = Duration::from_secs(60);
-/// The longest period of a feedback report, in hours.
-pub const FEEDBACK_HOURS_MAX: u64 = 400 * 24;
 /// The maximum number of free-text comments in a feedback report.
 pub const FEEDBACK_COMMENTS_MAX: usize = 200;
 /// How long a survey can be answered after its conversation ends, in milliseconds.

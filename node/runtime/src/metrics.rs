@@ -4,6 +4,7 @@
 //! hold tenants, queues and fixed strings, but never the ID of a conversation, agent or customer. The `cluster` crate
 //! records the `raft`, `storage` and `link` metrics itself, but the table describes them too.
 
+pub mod analytics;
 pub mod archive;
 pub mod counted;
 mod expiring;

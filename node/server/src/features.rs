@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use analytics::AnalyticsFeature;
 use anyhow::Context;
 use automation::AutomationFeature;
 use channels::{ChannelsFeature, Lmtp};
@@ -27,5 +28,6 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(IdentityFeature::default()),
         Arc::new(AccountsFeature::new(&config.mail)?),
         Arc::new(EngagementFeature),
+        Arc::new(AnalyticsFeature::new(&config.analytics).context("analytics.url")?),
     ])
 }

@@ -238,6 +238,7 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
     let keys = config.auth.admin_keys.iter().chain(&config.encryption_keys);
     let keys = keys.map(|key| key.key.as_str());
     let of_store = config.files.secret_key.iter().chain(&config.archive.s3.secret_key);
+    let of_store = of_store.chain(&config.analytics.s3.secret_key);
     let of_store = of_store.map(|secret| secret.0.as_str());
     if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(

@@ -11,6 +11,7 @@ mod live;
 mod meter;
 mod past;
 mod repeats;
+mod summary;
 mod tally;
 mod visit;
 mod waits;
@@ -23,6 +24,7 @@ pub use live::{RecentReport, WaitingClass};
 pub(crate) use meter::Meter;
 pub(crate) use past::measure_past;
 pub(crate) use repeats::count_repeats;
+pub use summary::ConversationSummary;
 pub(crate) use waits::PackedWaits;
 
 use super::draft::{Changes, Draft};

@@ -121,7 +121,7 @@ pub async fn tenant_intraday(
 /// This is the admin equivalent of `GET /v1/reports/feedback`.
 ///
 /// # Errors
-/// Returns `bad_parameter` if the time range is empty or longer than 400 days, and `too_large` if the report exceeds
+/// Returns `bad_parameter` if the time range is empty, and `too_large` if the report exceeds
 /// its row limit.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use engine::feedback;
 use engine::http::input::moment;
-use engine::query::feedback::FeedbackRow;
+use engine::query::feedback::{FeedbackRow, Position};
 use engine::reports::{Grouping, ReportQuery, within};
 use engine::{AppState, Reply, query};
+use futures::future::try_join_all;
 use protocol::access::{Identity, QueueScope};
 use routing::contacts::FeedbackKind;
-use routing::ids::{AgentId, ConversationId, Millis, QueueId};
+use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
 use routing::report::Ratio;
-use runtime::limits::{FEEDBACK_COMMENTS_MAX, FEEDBACK_HOURS_MAX, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
+use runtime::limits::{FEEDBACK_COMMENTS_MAX, REPORT_LINES_MAX};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -21,6 +21,8 @@ use super::history::HistoryRange;
 use crate::model::report::share;
 
 const DAY_MS: u64 = 86_400_000;
+/// The number of responses whose comments are read at once.
+const COMMENT_READS: usize = 8;
 
 /// The dimension by which the feedback report is grouped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
@@ -45,8 +47,7 @@ pub struct FeedbackReportParams {
     /// Includes conversations that started at or after this time, in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// Includes conversations that started before this time, in Unix milliseconds. It can be at most 400 days after
-    /// `from_ms`.
+    /// Includes conversations that started before this time, in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
     /// The dimension to group by: the last queue (default), the channel, the last assignee or the topic. A
@@ -127,8 +128,7 @@ pub struct FeedbackReport {
     #[schema(value_type = BTreeMap<String, FeedbackMetrics>)]
     pub trend: BTreeMap<Millis, FeedbackMetrics>,
     /// The 200 most recent responses that include comments, newest first.
-    #[schema(value_type = Vec<FeedbackComment>)]
-    pub comments: VecDeque<FeedbackComment>,
+    pub comments: Vec<FeedbackComment>,
 }
 
 impl FeedbackMetrics {
@@ -171,7 +171,8 @@ fn or_empty(key: Option<impl ToString>) -> String {
 }
 
 impl FeedbackReport {
-    fn add(&mut self, heard: FeedbackRow, params: &FeedbackReportParams) {
+    /// Adds a row, and returns whether it belongs to the group that `trend` and `comments` show.
+    fn add(&mut self, heard: &FeedbackRow, params: &FeedbackReportParams) -> bool {
         let lines = match params.by.unwrap_or_default() {
             FeedbackGrouping::Queue => vec![or_empty(heard.queue)],
             FeedbackGrouping::Channel => vec![heard.channel.0.clone()],
@@ -180,38 +181,43 @@ impl FeedbackReport {
             FeedbackGrouping::Topic => heard.topics.clone(),
         };
         let is_looked_at = params.line.as_ref().is_none_or(|line| lines.contains(line));
-        self.all.add(&heard);
+        self.all.add(heard);
         for line in lines {
-            self.lines.entry(line).or_default().add(&heard);
+            self.lines.entry(line).or_default().add(heard);
         }
         if !is_looked_at {
-            return;
+            return false;
         }
         let into_step_ms = (heard.started_at_ms - params.from_ms) % params.step_ms.unwrap_or(DAY_MS).max(1);
         self.trend
             .entry(heard.started_at_ms - into_step_ms)
             .or_default()
-            .add(&heard);
-        if let FeedbackKind::Survey {
+            .add(heard);
+        true
+    }
+}
+
+/// Reads the comments of one response. Returns `None` if they have since been erased or removed.
+async fn comment(state: &AppState, tenant: TenantId, from: Position) -> Result<Option<FeedbackComment>, Problem> {
+    let until = ConversationId(from.0.0.saturating_add(1));
+    let page = state.query(tenant, query::Feedback { from, until }).await?;
+    let Some((_, Some(row))) = page.into_iter().find(|(position, _)| *position == from) else {
+        return Ok(None);
+    };
+    Ok(match row.feedback.kind {
+        FeedbackKind::Survey {
+            rating, nps, comments, ..
+        } if !comments.is_empty() => Some(FeedbackComment {
+            conversation: row.feedback.conversation,
+            started_at_ms: row.started_at_ms,
+            queue: row.queue,
+            agent: row.feedback.agent,
             rating,
             nps,
-            comments: words,
-            ..
-        } = heard.feedback.kind
-            && !words.is_empty()
-        {
-            self.comments.push_front(FeedbackComment {
-                conversation: heard.feedback.conversation,
-                started_at_ms: heard.started_at_ms,
-                queue: heard.queue,
-                agent: heard.feedback.agent,
-                rating,
-                nps,
-                comments: words,
-            });
-            self.comments.truncate(FEEDBACK_COMMENTS_MAX);
-        }
-    }
+            comments,
+        }),
+        _ => None,
+    })
 }
 
 pub(crate) async fn build_report(
@@ -220,22 +226,40 @@ pub(crate) async fn build_report(
     params: FeedbackReportParams,
 ) -> Reply<FeedbackReport> {
     let (tenant, scope) = (identity.tenant, &identity.queues);
-    let past = HistoryRange::new(state, tenant, (params.from_ms, params.until_ms), FEEDBACK_HOURS_MAX)?;
-    let (mut body, mut read) = (FeedbackReport::default(), 0);
-    let take = |heard: FeedbackRow| {
-        read += 1;
-        if past.has(heard.started_at_ms) && scope.covers(heard.queue) {
-            body.add(heard, &params);
+    let (from_ms, until_ms) = (params.from_ms, params.until_ms);
+    if from_ms >= until_ms {
+        return Err(Problem::bad_request(
+            "bad_parameter",
+            "`from_ms` must be before `until_ms`",
+        ));
+    }
+    let past = HistoryRange {
+        state,
+        tenant,
+        from_ms,
+        until_ms,
+    };
+    let (mut body, mut commented) = (FeedbackReport::default(), VecDeque::new());
+    let (first, until) = past.ids();
+    let mut next = Some(first);
+    while let Some(from) = next {
+        let page = state.query(tenant, query::FeedbackScores { from, until }).await?;
+        for score in &page.scores {
+            let row = &score.row;
+            if past.has(row.started_at_ms) && scope.covers(row.queue) && body.add(row, &params) && score.has_comments {
+                commented.push_front((row.feedback.conversation, score.number));
+                commented.truncate(FEEDBACK_COMMENTS_MAX);
+            }
         }
         let lines = body.lines.len().max(body.trend.len());
         within("the number of report rows for this time range", lines, REPORT_LINES_MAX)?;
-        Ok(within(
-            "the number of records to scan for this time range",
-            read,
-            REPORT_ROWS_READ_MAX,
-        )?)
-    };
-    feedback::each(state, tenant, past.ids(), take).await?;
+        next = page.next;
+    }
+    for positions in commented.make_contiguous().chunks(COMMENT_READS) {
+        let reads: Vec<_> = positions.iter().map(|from| comment(state, tenant, *from)).collect();
+        let comments = try_join_all(reads).await?;
+        body.comments.extend(comments.into_iter().flatten());
+    }
     if body.all.orders > 0 {
         let of_all = answered(&past, scope, None).await?.into_values().sum();
         body.all.conversion = part(body.all.converted, body.all.converted.max(of_all));

@@ -173,7 +173,7 @@ pub(super) async fn rewrite(
                 }
             }
         }
-        Ok(builder.finish())
+        Ok(builder.finish(keys))
     };
     let segment = engine.read_local(tenant.id, build).await?;
     commit(engine, tenant, (segment, index), remove).await

@@ -198,6 +198,15 @@ impl CustomerRows<'_> {
         Ok(told)
     }
 
+    /// Returns the ID that a customer ID was merged into, or the ID itself.
+    pub(super) fn primary(&self, customer: &CustomerId) -> io::Result<CustomerId> {
+        let (mut primary, mut seen) = (customer.clone(), BTreeSet::from([customer.clone()]));
+        while let Some(next) = self.facts(&primary)?.part_of.filter(|next| seen.insert(next.clone())) {
+            primary = next;
+        }
+        Ok(primary)
+    }
+
     /// Returns the contact that a customer ID belongs to, with the data of all merged IDs. The primary ID's fields take
     /// precedence.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {

@@ -1,45 +1,23 @@
 //! Reads customer feedback (ratings, survey answers and orders) from the row store and the archive.
 
 use archive::container::Footer;
-use protocol::attribute::origin::for_rules;
 use protocol::limits::PAGE_MAX;
-use routing::command::Value;
-use routing::contacts::{Feedback, FeedbackKind};
-use routing::event::ConversationView;
-use routing::ids::{Channel, ConversationId, Millis, QueueId};
+use routing::contacts::FeedbackKind;
+use routing::ids::ConversationId;
 use runtime::error::EngineError;
-use serde::{Deserialize, Serialize};
 
 use super::page::{Paged, is_full, page_of};
 use super::replica::Replica;
 use super::segments::keys_from;
 use crate::store::block::SegmentSummary;
+pub use crate::store::feedback::{FeedbackRow, FeedbackScore};
 use crate::store::tables::FEEDBACK;
 
 /// A number above those of all feedback. It ends a conversation's rows, so that a page advances even without any.
 const END: u64 = 1 << 63;
 
-/// The name of the conversation attribute that holds a topic. Feedback reports treat its value like one of the
-/// conversation's tags.
-const TOPIC: &str = "topic";
-
 /// The position of a feedback row, as `(conversation, number)`. The number identifies the rating, survey or order.
 pub type Position = (ConversationId, u64);
-
-/// A rating, survey response or order, together with the details of its conversation that reports use for grouping.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FeedbackRow {
-    /// The rating, survey response or order.
-    pub feedback: Feedback,
-    /// The time at which the conversation started, in Unix milliseconds.
-    pub started_at_ms: Millis,
-    /// The conversation's last queue, if it had one.
-    pub queue: Option<QueueId>,
-    /// The conversation's channel.
-    pub channel: Channel,
-    /// The conversation's tags and the value of its `topic` attribute.
-    pub topics: Vec<String>,
-}
 
 /// A page of feedback rows, ordered by position. A position without a row is `None`, and an empty page marks the end.
 pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
@@ -49,25 +27,6 @@ impl Paged for (Position, Option<FeedbackRow>) {
         match self.1.as_ref().map(|heard| &heard.feedback.kind) {
             Some(FeedbackKind::Survey { comments: words, .. }) => words.values().map(String::len).sum(),
             _ => 0,
-        }
-    }
-}
-
-impl FeedbackRow {
-    fn of(feedback: Feedback, view: ConversationView) -> Self {
-        let mut topics: Vec<String> = view.features.tags.iter().cloned().collect();
-        let (said, trusted) = for_rules(&view.attributes);
-        if let Some(Value::Text(topic)) = trusted.get(TOPIC).or(said.get(TOPIC))
-            && !topics.contains(topic)
-        {
-            topics.push(topic.clone());
-        }
-        Self {
-            feedback,
-            started_at_ms: view.started_at_ms,
-            queue: view.queue,
-            channel: view.channel,
-            topics,
         }
     }
 }
@@ -91,7 +50,7 @@ pub(super) fn page(replica: &Replica<'_>, from: Position, until: ConversationId)
             replica.conversation(id)?
         };
         for (number, feedback) in all {
-            page.push(((id, number), view.clone().map(|view| FeedbackRow::of(feedback, view))));
+            page.push(((id, number), view.as_ref().map(|view| FeedbackRow::of(feedback, view))));
         }
         page.push(((id, END), None));
         if is_full(&page, PAGE_MAX) {
@@ -102,7 +61,7 @@ pub(super) fn page(replica: &Replica<'_>, from: Position, until: ConversationId)
 }
 
 /// Returns the conversations in a segment that may have feedback, starting at `from`.
-fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
+pub(super) fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
     match SegmentSummary::decode(footer.metadata()) {
         Some(summary) => {
             let marked = footer

@@ -70,6 +70,26 @@ impl Replica<'_> {
         }
     }
 
+    /// Caches the blocks of the conversations in `first..=last` with one request per segment.
+    pub(super) fn prefetch(&self, first: ConversationId, last: ConversationId) -> Result<(), EngineError> {
+        let ArchiveAccess::Blocking(reader, runtime) = &self.archive else {
+            return Ok(());
+        };
+        self.with_catalog(|catalog| {
+            for object in catalog.iter() {
+                if let ObjectKind::Conversations {
+                    first: low, last: high, ..
+                } = object.kind
+                    && low <= last
+                    && high >= first
+                {
+                    self.fetch(runtime, object, reader.prefetch(self.tenant, object, first.0..=last.0))?;
+                }
+            }
+            Ok(())
+        })
+    }
+
     fn fetch<T>(
         &self,
         runtime: &tokio::runtime::Handle,

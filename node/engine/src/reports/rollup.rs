@@ -366,6 +366,21 @@ fn stored_days(source: &dyn Source, family: Family, until_ms: Millis) -> Result<
     Ok(days)
 }
 
+/// Returns the starts of the days with stored KPIs, and whether each got rows at log index `since` or later.
+pub(crate) fn changed_days(source: &dyn Source, since: u64) -> Result<BTreeMap<Millis, bool>, EngineError> {
+    let mut days: BTreeMap<Millis, bool> = BTreeMap::new();
+    for family in [Family::Queues, Family::Agents] {
+        for (day_ms, _) in stored_days(source, family, Millis::MAX)? {
+            let key = |index: u64| report_key(source.tenant(), family as u8, day_ms, index, 0);
+            *days.entry(day_ms).or_default() |= !source.rows(REPORTS, &key(since), &key(u64::MAX), 1)?.is_empty();
+        }
+    }
+    for (day_ms, object) in Rollups::of(&*source.current_catalog()?, (0, Millis::MAX)).days {
+        *days.entry(day_ms).or_default() |= object.index >= since;
+    }
+    Ok(days)
+}
+
 /// Counts the batches of each day before `until_ms` that are in the overlay up to log index `index`. Counting stops at
 /// `most` per day and family.
 pub(crate) fn overlay_sizes(

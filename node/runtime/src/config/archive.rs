@@ -1,4 +1,4 @@
-//! The `[archive]` settings, and the options for reaching a bucket.
+//! The `[archive]` and `[analytics]` settings, and the options for reaching a bucket.
 
 use std::path::{Path, PathBuf};
 
@@ -88,5 +88,26 @@ impl ArchiveSettings {
             .as_ref()
             .map_or_else(|| data_dir.join("archive"), PathBuf::from);
         (!self.is_bucket()).then_some(path)
+    }
+}
+
+/// The `[analytics]` settings, which control the continuous export of Parquet files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AnalyticsSettings {
+    /// `s3://bucket/prefix` or the absolute path of a directory. `None` disables the continuous export.
+    pub url: Option<String>,
+    /// The endpoint and credentials of the bucket.
+    pub s3: S3Options,
+    /// The time between updates of a tenant's export, in seconds.
+    pub interval_s: u64,
+}
+
+impl Default for AnalyticsSettings {
+    fn default() -> Self {
+        Self {
+            url: None,
+            s3: ArchiveSettings::default().s3,
+            interval_s: 3_600,
+        }
     }
 }

@@ -263,6 +263,14 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_archive_store_requests_total",
         "Operations on the archive's directory or bucket, by op (put, get, head, delete, list) and outcome: ok, unavailable, not_found, corrupt.",
     ),
+    gauge(
+        "kaiwa_analytics_export_lag_seconds",
+        "Time since the last complete analytics export began, for the most delayed tenant that this node leads.",
+    ),
+    counter(
+        "kaiwa_analytics_exports_total",
+        "Updates of a tenant's continuous analytics export, by outcome: ok, failed.",
+    ),
     counter(
         "kaiwa_conversations_offered_total",
         "Conversations that entered the queue.",

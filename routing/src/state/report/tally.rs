@@ -28,8 +28,16 @@ fn load(row: &Conversation) -> Option<(QueueId, (i32, i32))> {
 
 /// Returns what the conversation adds to the metrics of each of its tags, or `None` if it adds nothing.
 fn share(row: &Conversation) -> Option<Metrics> {
+    if row.features().tags.is_empty() {
+        return None;
+    }
+    metrics(row)
+}
+
+/// Returns the metrics of the conversation as a whole, or `None` if it never asked for an agent.
+pub(super) fn metrics(row: &Conversation) -> Option<Metrics> {
     let service = &*row.service;
-    if row.features().tags.is_empty() || (row.entered.is_none() && service.outcome.is_none()) {
+    if row.entered.is_none() && service.outcome.is_none() {
         return None;
     }
     let mut share = Metrics::default();

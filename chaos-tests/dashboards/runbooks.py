@@ -43,6 +43,7 @@ THRESHOLDS = {
     "wait_seconds > 60": "wait_seconds > 3",
     "lag_seconds > 3600": "lag_seconds > 3",
     "age_seconds > 10800": "age_seconds > 10",
+    "export_lag_seconds > 10800": "export_lag_seconds > 15",
     "index_lag_seconds > 300": "index_lag_seconds > 10",
 }
 FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
@@ -685,6 +686,20 @@ def search_engine_down(cluster):
         reconfigure(node)
 
 
+def export_blocked(cluster):
+    destination = cluster.folder / "analytics"
+    destination.mkdir()
+    (destination / cluster.tenant).touch()
+    for node in cluster.nodes:
+        reconfigure(node, KAIWA_ANALYTICS__URL=str(destination), KAIWA_ANALYTICS__INTERVAL_S="1")
+    yield
+    (destination / cluster.tenant).unlink()
+    exported = until((destination / cluster.tenant / "v1/_state.json").exists, 60)
+    assert exported is not None, "the export did not resume"
+    for node in cluster.nodes:
+        reconfigure(node)
+
+
 def new_node_freezes(cluster):
     first = cluster.nodes[0]
     node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
@@ -765,6 +780,7 @@ WALKS = {
     "KaiwaArchiveDamaged": archive_damaged,
     "KaiwaIndexLagHigh": search_engine_down,
     "KaiwaIndexErrors": search_engine_down,
+    "KaiwaAnalyticsExportLagHigh": export_blocked,
     "KaiwaCatchUpStalled": new_node_freezes,
     # Must run last. A node that replayed its log without the failpoint would accept the commands that the others rejected.
     "KaiwaCommandsUndecryptable": commands_undecryptable,

@@ -404,3 +404,18 @@ tests:
               summary: 'The search index keeps failing on a: write'
               runbook: docs/operators/runbooks.md#kaiwaindexerrors
       - { eval_time: 60m, alertname: KaiwaIndexErrors }
+
+  - name: an overdue export fires an alert, but the regular interval does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_analytics_export_lag_seconds{instance="a"}', values: '0+60x60 0+60x200 0x10' }
+    alert_rule_test:
+      - { eval_time: 60m, alertname: KaiwaAnalyticsExportLagHigh }
+      - eval_time: 255m
+        alertname: KaiwaAnalyticsExportLagHigh
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: The Parquet export on a is behind
+              runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
+      - { eval_time: 265m, alertname: KaiwaAnalyticsExportLagHigh }

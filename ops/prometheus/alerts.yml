@@ -256,6 +256,14 @@ groups:
         annotations:
           summary: 'The search index keeps failing on {{ $labels.instance }}: {{ $labels.op }}'
           runbook: docs/operators/runbooks.md#kaiwaindexerrors
+      # The threshold is three times the default of `analytics.interval_s`. Change them together.
+      - alert: KaiwaAnalyticsExportLagHigh
+        expr: 'kaiwa_analytics_export_lag_seconds > 10800'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The Parquet export on {{ $labels.instance }} is behind'
+          runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
   - name: kaiwa-security
     rules:
       - alert: KaiwaSignInFailuresHigh

@@ -89,12 +89,15 @@ pub fn partition_of(id: ConversationId) -> (RuleNumber, u32) {
     (RuleNumber::of(id), day_of(id))
 }
 
+/// Segments with their log indexes, highest index first.
+type NewestFirst = BTreeSet<Reverse<(u64, ObjectId)>>;
+
 /// The objects in a tenant's archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Catalog {
     objects: BTreeMap<ObjectId, ArchiveObject>,
     /// The segments of each partition, newest first. Derived from `objects`.
-    segments: BTreeMap<(RuleNumber, u32), BTreeSet<Reverse<(u64, ObjectId)>>>,
+    segments: BTreeMap<(RuleNumber, u32), NewestFirst>,
 }
 
 impl Catalog {

@@ -65,7 +65,9 @@ pub struct ConversationListParams {
     #[param(max_length = 200)]
     pub text: Option<String>,
     /// A comma-separated list of phases. `open` stands for all phases except `closed`.
-    #[param(pattern = "^(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed)(,(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed))*$")]
+    #[param(
+        pattern = "^(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed)(,(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed))*$"
+    )]
     pub status: Option<String>,
     /// An agent ID, `me` or `none`. A closed conversation matches its last assignee.
     #[param(pattern = "^(me|none|agt_[0-9a-zA-Z]+)$")]
@@ -184,7 +186,8 @@ impl ConversationListParams {
             Some("me") => identity.agent(),
             Some(id) => id.parse().ok(),
         };
-        let agent = agent.ok_or_else(|| bad_parameter("`assignee` must be an agent ID, `none`, or `me` for a person"))?;
+        let agent =
+            agent.ok_or_else(|| bad_parameter("`assignee` must be an agent ID, `none`, or `me` for a person"))?;
         Ok(Some(AssigneeFilter::Agent(agent)))
     }
 
@@ -272,7 +275,7 @@ pub(crate) async fn find(
         limit,
         excerpts,
     };
-    Ok(state.query(identity.tenant, search).await?)
+    state.query(identity.tenant, search).await
 }
 
 /// Returns a page of the conversations that match `params`, for a caller who is not a customer.
@@ -331,7 +334,10 @@ async fn agent_page(
     let conversations = views.iter().map(|view| state.render_conversation(identity, view));
     Ok(axum::Json(ConversationPage {
         conversations: conversations.collect(),
-        next_cursor: views.last().filter(|_| has_more).map(|view| view.conversation.to_string()),
+        next_cursor: views
+            .last()
+            .filter(|_| has_more)
+            .map(|view| view.conversation.to_string()),
         total: Some(total),
         incomplete: false,
     }))

@@ -13,6 +13,8 @@ use super::CliError;
 
 /// The timeout of an admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// Stands in for no timeout, which a single request cannot specify.
+const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// How long a streamed download, such as a backup, may receive nothing. Its total time is not limited.
 const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
-use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;

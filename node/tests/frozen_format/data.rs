@@ -7,10 +7,12 @@ use cluster::serde_types::{TypeVisitor, visit_types};
 use engine::metadata::ClusterMetadata;
 use engine::metadata::MetadataReply;
 use engine::rpc;
+use engine::store::feedback::FeedbackScore;
+use engine::store::report_rows::PackedRow;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
 use routing::contacts::{ContactUpdateRecord, Feedback};
-use routing::event::{ConversationView, Entry, Receipt};
+use routing::event::{ClosedConversation, Entry, Receipt};
 use routing::feed::FeedItem;
 use routing::files::FileHead;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
@@ -53,6 +55,7 @@ pub(super) fn describe() -> BTreeSet<String> {
 }
 
 fn add_frames(all: &mut Description) {
+    all.visit::<engine::archive::status::NodeArchiveStatus>();
     all.visit::<rpc::ListenCall>();
     all.visit::<rpc::ListenReply>();
     all.visit::<rpc::PushHead>();
@@ -71,12 +74,13 @@ fn add_frames(all: &mut Description) {
         rpc::REDACTION_RULES,
         rpc::WAIT_FOR_FEED,
         rpc::SIGNAL,
+        rpc::ARCHIVE,
     ];
     all.0.insert(format!("frame kinds = {kinds:?}"));
 }
 
 fn add_row_values(all: &mut Description) {
-    all.visit::<ConversationView>();
+    all.visit::<ClosedConversation>();
     all.visit::<ContactUpdateRecord>();
     all.visit::<ResourceVersion>();
     all.visit::<Entry>();
@@ -84,6 +88,8 @@ fn add_row_values(all: &mut Description) {
     all.visit::<tables::FeedData>();
     all.visit::<routing::repeats::Mark>();
     all.visit::<Feedback>();
+    all.visit::<FeedbackScore>();
+    all.visit::<PackedRow>();
     all.visit::<Metrics>();
     all.visit::<FileHead>();
     all.visit::<Presence>();

@@ -90,6 +90,18 @@ fn report_everything() {
     archive::report_sealed();
     archive::object_deleted();
     archive::failed("seal");
+    analytics::lag(ms);
+    analytics::exported(true);
+    index_state("acme", (3, ms), Some((2, 1)), Some(50));
+    index_bytes("acme", 1_000);
+    index_error("write");
+    index_query("conversations", ms);
+    command_undecryptable();
+    conversation_restored();
+    conversation_restore_skipped();
+    import_line("imported");
+    messages_imported(3);
+    repeat_contacts(1);
     channel_received(true);
     channel_sent("accepted");
     data_keys("current", 1);

@@ -335,13 +335,14 @@ fn erasure_removes_feature_state() {
         disposition: None,
         resolved: None,
     });
-    assert_eq!(fixture.apply(tag("late")).unwrap_err().code(), "wrong_state");
+    fixture.run(tag("tag-late"));
+    assert!(fixture.stores("tag-late"), "a closed conversation can be tagged");
     fixture.run(Command::Erase {
         conversations: vec![CHAT],
         customers: Vec::new(),
         by: Principal::Admin("root".to_owned()),
     });
-    for text in texts {
+    for text in texts.into_iter().chain(["tag-late"]) {
         assert!(!fixture.stores(text), "{text}");
     }
 }

@@ -300,24 +300,21 @@ fn sibling_modules_have_no_cycles() {
     );
 }
 
-/// Returns each crate of a build together with its enabled features.
-fn crates_with_features(packages: &str, edges: &str) -> BTreeSet<String> {
+fn cargo_tree(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO"))
-        .args([
-            "tree",
-            "--offline",
-            "--prefix=none",
-            "--format={p} {f}",
-            packages,
-            "--edges",
-            edges,
-        ])
+        .args(["tree", "--offline"])
+        .args(args)
         .current_dir(root())
         .output()
         .expect("cargo starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8_lossy(&output.stdout);
-    text.lines()
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Returns each crate of a build together with its enabled features.
+fn crates_with_features(packages: &str, edges: &str) -> BTreeSet<String> {
+    cargo_tree(&["--prefix=none", "--format={p} {f}", packages, "--edges", edges])
+        .lines()
         .map(|line| line.trim_end_matches(" (*)").to_owned())
         .collect()
 }
@@ -340,9 +337,35 @@ fn testing_one_package_reuses_the_workspace_build() {
     }
 }
 
+/// Returns the names of the crates that enable Tokio's `test-util` feature in the production build.
+fn crates_that_enable_tokio_test_util() -> Vec<String> {
+    let tree = cargo_tree(&[
+        "--prefix=depth",
+        "--package=kaiwa",
+        "--edges=normal,build,features",
+        "--invert=tokio",
+    ]);
+    let mut lines = tree.lines().filter_map(|line| {
+        let (depth, node) = line.split_at(line.find(|c: char| !c.is_ascii_digit())?);
+        Some((depth.parse::<usize>().ok()?, node))
+    });
+    let Some((feature_depth, _)) = lines.find(|(_, node)| *node == "tokio feature \"test-util\"") else {
+        return Vec::new();
+    };
+    lines
+        .take_while(|(depth, _)| *depth > feature_depth)
+        .filter(|(depth, _)| *depth == feature_depth + 1)
+        .filter_map(|(_, node)| node.split(' ').next().map(str::to_owned))
+        .collect()
+}
+
 #[test]
 fn the_production_build_has_no_test_features() {
-    let build = crates_with_features("--package=kaiwa", "normal,build");
+    // The JetStream client needs tryhard, which always enables this feature. It changes nothing unless the clock is
+    // paused. Remove this exception once tryhard no longer does.
+    assert_eq!(crates_that_enable_tokio_test_util(), ["tryhard"]);
+    let mut build = crates_with_features("--package=kaiwa", "normal,build");
+    build.retain(|line| !line.starts_with("tokio v"));
     let is_for_tests = |line: &&String| {
         ["failpoints", "test-util", "workspace-hack"]
             .iter()

@@ -20,7 +20,7 @@ use routing::state::Tenant;
 use super::generators::{self, Act};
 use super::oracle::Oracle;
 
-/// The time during which a closed conversation can be reopened, in milliseconds. It is archived afterward. All
+/// The time during which a closed conversation can be reopened, in milliseconds. It is evicted afterward. All
 /// simulated queues use this value.
 const REOPEN_WINDOW_MS: u64 = 4_000;
 
@@ -192,7 +192,18 @@ pub(super) fn setting_up() -> impl Iterator<Item = Command> {
         }
         command
     });
-    std::iter::once(Command::PutTenant { name }).chain(settings)
+    let routing = Command::PutRouting {
+        settings: routing_settings(),
+    };
+    [Command::PutTenant { name }, routing].into_iter().chain(settings)
+}
+
+/// Returns the default routing settings, except that closed conversations are evicted within a run.
+fn routing_settings() -> RoutingSettings {
+    RoutingSettings {
+        evict_after_ms: REOPEN_WINDOW_MS,
+        ..RoutingSettings::default()
+    }
 }
 
 /// Returns a random administrative change to a queue, a calendar, the cross-queue strategy or the whole policy.
@@ -213,7 +224,7 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
                     CrossQueue::EarliestDeadline,
                     CrossQueue::FixedQueueRatio,
                 ][rng.random_range(0..5)],
-                ..RoutingSettings::default()
+                ..routing_settings()
             },
         },
         2 => {

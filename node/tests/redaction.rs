@@ -83,6 +83,11 @@ async fn redacted_text_is_never_written_to_disk() {
         acknowledged(&mut socket, more).await;
         conversations.push((id, 2));
     }
+    // Stored text is encrypted, so read it back. Without the rules, nothing can redact it on the way out.
+    for name in ["cards", "customers"] {
+        let path = format!("resources/redaction_rule/{name}");
+        nodes.admin(Method::DELETE, &path, None).await;
+    }
     for (id, many) in &conversations {
         let path = format!("conversations/{id}/export?format=json");
         let (_, whole) = nodes
@@ -105,8 +110,8 @@ async fn redacted_text_is_never_written_to_disk() {
     files(nodes.dir(), &mut all);
     let stands = |text: &str| all.iter().filter(|file| file.contains(text)).count();
     assert!(
-        stands("KD-777") >= 3,
-        "text sent before the rule existed must be on disk"
+        stands("support") >= 3,
+        "unencrypted text, such as a queue's name, must be found"
     );
     assert_eq!([CARD, WIDE_CARD, "KD-555111"].map(stands), [0; 3]);
 }

@@ -342,6 +342,11 @@ fn erasure_removes_feature_state() {
         customers: Vec::new(),
         by: Principal::Admin("root".to_owned()),
     });
+    // Reports keep the names of tags, and hold their most recent intervals in memory.
+    fixture.index += (limits::RETAINED_REPORT_INTERVALS + 2) * 15 * 60_000;
+    fixture.run(Command::Fire {
+        timer: routing::command::Timer::QuarterHour,
+    });
     for text in texts.into_iter().chain(["tag-late"]) {
         assert!(!fixture.stores(text), "{text}");
     }

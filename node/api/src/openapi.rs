@@ -85,6 +85,8 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "PUT /v1/contacts/{customer}/hold",
     "/v1/conversations/{conversation}/entries/{seq}/redact",
     "/v1/admin/tenants/{tenant}/quotas",
+    "/v1/admin/tenants/{tenant}/import/conversations",
+    "/v1/admin/tenants/{tenant}/search-index/rebuild",
 ];
 
 /// The path prefixes of the routes for accounts, sessions and API keys. These change the cluster metadata instead of a

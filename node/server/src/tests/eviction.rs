@@ -125,15 +125,17 @@ async fn skipped_restore_admits_new_commands_but_never_repeats_one() {
         let command = Command::UpdateArchive { add, remove, rekeyed };
         CommandExecutor::command(&*rig.node, OWN_TENANT, Some(key), command)
     };
-    send(1).await.unwrap();
+    // Higher than the numbers that the server generated for the customer's other requests.
+    let first = 1 << 40;
+    send(first).await.unwrap();
     close(&rig, id).await;
     evict_after(&rig, id, EVICT_AFTER_MS);
     rig.run(OWN_TENANT, Command::SkipRestore { conversation: id });
 
-    assert!(!send(2).await.unwrap().repeated);
+    assert!(!send(first + 1).await.unwrap().repeated);
     assert!(!is_in_memory(&rig, id));
-    let too_old = EngineError::Rejected(Rejection::TooOld { number: 1 });
-    assert_eq!(send(1).await.unwrap_err(), too_old);
+    let too_old = EngineError::Rejected(Rejection::TooOld { number: first });
+    assert_eq!(send(first).await.unwrap_err(), too_old);
 }
 
 #[tokio::test]

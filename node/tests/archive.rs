@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use protocol::token::{Role, unix_now_s};
 use reqwest::Method;
+use routing::ids::TenantId;
 use serde_json::{Value, json};
 
 use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
@@ -176,7 +177,7 @@ async fn redaction_replaces_the_segment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retention_frees_the_space() {
-    let mut nodes = start(1).await;
+    let nodes = start(1).await;
     // The text does not compress well, so its segment is by far the largest object.
     let word = |n: u64| format!("{:x} ", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let (text, at_ms) = (
@@ -213,8 +214,12 @@ async fn retention_frees_the_space() {
     nodes
         .admin(Method::PUT, "resources/retention_rule/week", Some(rule))
         .await;
-    // A new leader applies the rules at once, instead of within a minute.
-    restart(&mut nodes).await;
+    // A new tenant makes the leader apply the rules at once, instead of within a minute. So would a restart, but a
+    // segment that expires just as the node starts may be left to the much later search for unused objects.
+    let file = nodes.dir().join("other.toml");
+    let other = "[tenant]\nname = \"other\"\n[[queue]]\nname = \"general\"\n[fallback]\nqueues = [\"general\"]\n";
+    fs::write(&file, other).unwrap();
+    nodes.cluster.load_tenant(&file, TenantId(TENANT.0 + 1)).unwrap();
     until("the expired segment is deleted", async || {
         bytes(&nodes) + 8_000 < before
     })

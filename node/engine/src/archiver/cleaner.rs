@@ -47,7 +47,9 @@ pub(super) async fn run(engine: Engine, settings: Settings) {
             .keys()
             .filter_map(|id| Some((*id, metadata.shard_of(*id)?)));
         let deleted = metadata.deleted.iter().map(|(id, shard)| (*id, ShardId(*shard)));
-        let tenants: BTreeMap<TenantId, ShardId> = living.chain(deleted).collect();
+        // After a restart, the metadata may still lack a tenant whose shard already removes objects.
+        let here = local.values().map(|tenant| (tenant.id, tenant.shard));
+        let tenants: BTreeMap<TenantId, ShardId> = living.chain(deleted).chain(here).collect();
         for (id, shard) in tenants {
             let now = Instant::now();
             let cleanup = all

@@ -9,7 +9,7 @@ use crate::document::{ContactDocument, ConversationDocument};
 use crate::text::tokenize;
 
 /// The version of the records, the tokenizer and the engines' schemas. An index of another version is rebuilt.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
 
 /// The largest number in a column. OpenSearch's integers are signed.
 pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;

@@ -17,8 +17,11 @@ use super::documents;
 use super::gaps::{Gaps, unreadable_ids};
 use crate::query::{Replica, dated_from};
 
-/// The number of conversations or contacts that are listed at a time.
+/// The number of conversation IDs that are listed at a time.
 const PAGE: usize = 256;
+/// The number of contacts that are listed at a time. Listing decrypts each one, and what does not fit in the batch is
+/// listed again, so a large page would use up a step's time before anything is indexed.
+const CONTACT_PAGE: usize = 16;
 const DAY_MS: Millis = 24 * 3_600_000;
 
 /// The progress of a rebuild. It is stored with the index's position, so a rebuild resumes after a restart.
@@ -35,10 +38,10 @@ pub(super) struct Rebuild {
 enum Stage {
     /// The conversations in memory. They come first, so that one that leaves memory meanwhile is found in the history.
     Open { after: Option<u128> },
-    /// All contacts.
-    Contacts(Contacts),
     /// The stored conversations.
     History(History),
+    /// All contacts.
+    Contacts(Contacts),
     /// What was skipped. `turn` selects a gap or the contacts, so that one that keeps failing does not block the others.
     Retry { turn: usize },
 }
@@ -123,7 +126,7 @@ impl Rebuild {
         match &self.stage {
             Stage::Open { .. } => Some(0),
             // Customer numbers are hashes, so they are spread evenly.
-            Stage::Contacts(contacts) => Some((contacts.after.unwrap_or(0) / (u128::MAX / 10)) as u8),
+            Stage::Contacts(contacts) => Some(70 + (contacts.after.unwrap_or(0) / (u128::MAX / 29)) as u8),
             Stage::History(history) => Some(history.percent()),
             Stage::Retry { .. } => None,
         }
@@ -160,7 +163,7 @@ impl Rebuild {
                     }
                 }
                 if ids.is_empty() {
-                    self.stage = Stage::Contacts(Contacts { after: None });
+                    self.stage = History::start(replica)?.map_or(Stage::Contacts(Contacts::START), Stage::History);
                 }
             }
             Stage::Contacts(contacts) => {
@@ -168,7 +171,7 @@ impl Rebuild {
                     self.partial_contacts.get_or_insert(*contacts);
                 }
                 match contacts.advance(replica, &self.gaps, batch) {
-                    Ok(true) => self.stage = History::start(replica)?.map_or(Stage::Retry { turn: 0 }, Stage::History),
+                    Ok(true) => self.stage = Stage::Retry { turn: 0 },
                     Ok(false) => {}
                     Err(error) => {
                         let Some(segment) = unreadable_ids(replica, &error) else {
@@ -180,7 +183,7 @@ impl Rebuild {
                 }
             }
             Stage::History(history) => match history.advance(replica, &mut self.gaps, batch)? {
-                Advance::Done => self.stage = Stage::Retry { turn: 0 },
+                Advance::Done => self.stage = Stage::Contacts(Contacts::START),
                 other => return Ok(other),
             },
             Stage::Retry { turn } => {
@@ -205,9 +208,11 @@ impl Rebuild {
 }
 
 impl Contacts {
+    const START: Self = Self { after: None };
+
     /// Adds up to a page of contacts, without their conversations in `skipped`. Returns whether none was left.
     fn advance(&mut self, replica: &Replica<'_>, skipped: &Gaps, batch: &mut Batch) -> Result<bool, EngineError> {
-        let page = replica.contacts_after(self.after.map(CustomerNumber), PAGE)?;
+        let page = replica.contacts_after(self.after.map(CustomerNumber), CONTACT_PAGE)?;
         for (number, profile) in &page {
             for change in documents::contact(replica, profile, skipped)? {
                 batch.push(change);
@@ -239,7 +244,7 @@ impl History {
         let whole = self.newest_ms.saturating_sub(self.oldest_ms).max(1);
         let at_ms = self.next.map_or(0, |next| timestamp(ConversationId(next)));
         let done = self.newest_ms.saturating_sub(self.until_ms) + at_ms.saturating_sub(self.from_ms);
-        10 + (89 * done.min(whole) / whole) as u8
+        (70 * done.min(whole) / whole) as u8
     }
 
     fn advance(&mut self, replica: &Replica<'_>, gaps: &mut Gaps, batch: &mut Batch) -> Result<Advance, EngineError> {
@@ -306,6 +311,15 @@ mod tests {
             assert!((percent..100).contains(&history.percent()));
         }
         panic!("empty periods did not grow");
+    }
+
+    #[test]
+    fn contacts_are_the_last_part_of_the_progress() {
+        let mut rebuild = Rebuild::START;
+        for (after, percent) in [(None, 70), (Some(u128::MAX), 99)] {
+            rebuild.stage = Stage::Contacts(Contacts { after });
+            assert_eq!(rebuild.percent(), Some(percent));
+        }
     }
 
     #[test]

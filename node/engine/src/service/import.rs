@@ -103,6 +103,8 @@ type Lines = Vec<(usize, ImportConversation)>;
 
 /// Parses a request. Every result starts as [`ImportStatus::Failed`].
 fn parse(body: &[u8]) -> Result<(Vec<ImportResult>, Lines), Problem> {
+    // Windows tools often start a UTF-8 file with a byte order mark.
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let (mut results, mut lines) = (Vec::new(), Vec::new());
     for (line, text) in (1..).zip(body.split(|byte| *byte == b'\n')) {
         if text.trim_ascii().is_empty() {

@@ -44,13 +44,15 @@ impl TextQuery {
         let parts: Vec<&str> = input.split(QUOTES).collect();
         let mut clauses = Vec::new();
         for (index, part) in parts.iter().enumerate() {
-            let tokens = tokenize(part);
+            let mut tokens = tokenize(part);
             match parts.get(index + 1) {
                 Some(rest) if index % 2 == 1 => {
                     let is_prefix = ends_with_asterisk(part, &tokens) || rest.starts_with(ASTERISKS);
                     clauses.extend(phrase(&tokens, is_prefix));
                 }
                 _ => {
+                    // Outside of quotes, punctuation separates terms.
+                    tokens.retain(|token| !token.is_break());
                     for group in tokens.chunk_by(|left, right| is_compound(part, left, right)) {
                         clauses.extend(match (group, ends_with_asterisk(part, group)) {
                             ([token], false) => Some(Clause::Word {
@@ -168,6 +170,7 @@ mod tests {
             (r#""credit ca*" "debit ca"*"#, "[credit ca*] [debit ca*]"),
             ("A-1001 ann@example.com", "[a 1001] [ann example com]"),
             ("東京都　返品、交換*", "[東 京 都] [返 品] [交 換]"),
+            (r#""返品、交換""#, "[返 品 。 交 換]"),
             (r#""" *"#, ""),
         ] {
             assert_eq!(describe(input), expected, "{input}");

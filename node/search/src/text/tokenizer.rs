@@ -8,10 +8,16 @@ use unicode_general_category::{GeneralCategory, get_general_category};
 /// The maximum length of a token. Longer words are truncated.
 const TOKEN_MAX_BYTES: usize = 64;
 
-/// A word, or a single character of a script that does not separate its words.
+/// The text of the token that stands for sentence punctuation between two Han or kana characters.
+const BREAK: &str = "。";
+
+/// Sentence punctuation, brackets and line breaks. Spaces and the middle dot are not included: they occur within names.
+const BREAKING: &str = "、。､｡,.!?;:，．！？；：…()[]{}（）［］｛｝「」｢｣『』【】〈〉《》〔〕\n\r";
+
+/// A word, a single character of a script that does not separate its words, or a break between such characters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// The normalized text. It never contains whitespace or punctuation.
+    /// The normalized text. It never contains whitespace, and only a break is punctuation.
     pub text: String,
     /// The token's byte range in the original text.
     pub range: Range<usize>,
@@ -22,12 +28,18 @@ impl Token {
     pub(super) fn is_character(&self) -> bool {
         self.text.starts_with(is_unsegmented)
     }
+
+    /// Returns whether the token stands for punctuation.
+    pub(super) fn is_break(&self) -> bool {
+        self.text == BREAK
+    }
 }
 
 /// Splits text into tokens, after NFKC normalization and folding of case and diacritics.
 ///
 /// Each Han, kana, Hangul, Thai, Lao, Khmer or Myanmar character is a token, so that a phrase query finds any word
-/// without a dictionary. In other scripts, a token is a run of letters and digits.
+/// without a dictionary. In other scripts, a token is a run of letters and digits. Sentence punctuation between two
+/// Han or kana characters is a token too, so that a word is not found across it.
 pub fn tokenize(text: &str) -> Vec<Token> {
     let mut builder = Builder::default();
     let mut chars = text.char_indices().peekable();
@@ -45,7 +57,31 @@ pub fn tokenize(text: &str) -> Vec<Token> {
             }
         }
     }
-    builder.tokens
+    with_breaks(text, builder.tokens)
+}
+
+fn with_breaks(text: &str, tokens: Vec<Token>) -> Vec<Token> {
+    let mut all: Vec<Token> = Vec::with_capacity(tokens.len());
+    for token in tokens {
+        if let Some(previous) = all.last()
+            && previous.text.starts_with(is_han_or_kana)
+            && token.text.starts_with(is_han_or_kana)
+        {
+            let range = previous.range.end..token.range.start;
+            // Tokens that come from the same character overlap.
+            let gap = text.get(range.clone()).unwrap_or_default();
+            if gap.chars().any(|character| BREAKING.contains(character)) {
+                let text = BREAK.to_owned();
+                all.push(Token { text, range });
+            }
+        }
+        all.push(token);
+    }
+    all
+}
+
+fn is_han_or_kana(character: char) -> bool {
+    matches!(character, '\u{3005}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}')
 }
 
 #[derive(Default)]
@@ -179,6 +215,7 @@ mod tests {
             ("Cafe\u{301} Straße İzmir Łódź", "cafe strasse izmir lodz"),
             ("ＡＢＣ－１２３", "abc 123"),
             ("ｶﾞｲﾄﾞ ガイド", "ガ イ ド ガ イ ド"),
+            ("「東京」、都\n内・外。a、区", "東 京 。 都 。 内 外 a 区"),
             ("iPhoneケース2個", "iphone ケ ー ス 2 個"),
             ("주문을 \u{1112}\u{1161}\u{11ab}", "주 문 을 한"),
             ("ที่นี่", "ที่ นี่"),

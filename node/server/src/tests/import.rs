@@ -111,6 +111,18 @@ async fn imported_conversation_is_readable_reported_and_editable() {
 }
 
 #[tokio::test]
+async fn import_skips_a_byte_order_mark_and_rejects_times_in_seconds() {
+    let (rig, day_ms) = rig().await;
+    let body = format!("\u{feff}{}\n{}", line("ann", day_ms), line("bob", day_ms / 1_000));
+    let path = protocol::import::path(OWN_TENANT);
+    let request = TestNode::request("POST", &path, Some(API_KEY), Some(body));
+    let report = TestNode::send(&rig.admin, request).await.ok();
+    let results = report["results"].as_array().unwrap();
+    assert_eq!(statuses(results), ["imported", "failed"]);
+    assert!(results[1]["error"].to_string().contains("not seconds"), "{report}");
+}
+
+#[tokio::test]
 async fn repeated_import_stores_and_counts_a_conversation_once() {
     let (rig, day_ms) = rig().await;
     let lines = [line("ann", day_ms), line("ann", day_ms), line("bob", day_ms)];

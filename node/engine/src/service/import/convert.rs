@@ -23,6 +23,8 @@ const EXTERNAL_AGENT: &str = "staff.external_agent";
 /// The maximum encoded size of a conversation without its transcript, in bytes.
 const SUMMARY_MAX_BYTES: usize = 60 << 10;
 const DAY_MS: Millis = 86_400_000;
+/// The start of 1990. An earlier time is almost certainly in seconds.
+const EARLIEST_MS: Millis = 631_152_000_000;
 
 /// What is needed of a tenant to convert its lines.
 pub(super) struct Converter {
@@ -61,6 +63,15 @@ impl Converter {
         }
         if line.started_at_ms > self.now_ms {
             return Err("`started_at_ms` must not be in the future".to_owned());
+        }
+        let times = [line.started_at_ms, line.closed_at_ms]
+            .into_iter()
+            .chain(line.assigned_at_ms);
+        let mut times = times.chain(line.messages.iter().map(|message| message.at_ms));
+        if let Some(at_ms) = times.find(|at_ms| *at_ms < EARLIEST_MS) {
+            return Err(format!(
+                "the time {at_ms} is before 1990; times are Unix milliseconds, not seconds"
+            ));
         }
         if line.rating.is_none() && line.rating_comment.is_some() {
             return Err("`rating_comment` needs a `rating`".to_owned());

@@ -149,11 +149,11 @@ async function inTheBackground({ desk, chat }) {
 
 async function away({ desk, chat }) {
   await chat.front();
-  await expect("the customer is present", BACK_MS, async () => (await cluster.conversation()).customer_present);
+  await expect("the customer is present", BACK_MS, async () => (await cluster.conversation())?.customer_present);
   await chat.run("window.before = true");
   say("the customer navigates away");
   await chat.run(`location.href = "/"`);
-  await expect("the customer is marked as absent", GONE_MS, async () => !(await cluster.conversation()).customer_present);
+  await expect("the customer is marked as absent", GONE_MS, async () => (await cluster.conversation())?.customer_present === false);
   await desk.run(write("Written meanwhile"));
   await until("the agent's message is shown", 5000, () => desk.run(says("Written meanwhile")));
   await pause(1000);
@@ -161,7 +161,7 @@ async function away({ desk, chat }) {
   await chat.run("history.back()");
   await expect("the missed message is shown", BACK_MS, () => chat.run(`${shown("#entries")} && ${says("Written meanwhile")}`));
   say(`restored from the back/forward cache: ${(await chat.run("window.before")) === true ? "yes" : "no, the page was reloaded"}`);
-  await expect("the customer is present again", BACK_MS, async () => (await cluster.conversation()).customer_present);
+  await expect("the customer is present again", BACK_MS, async () => (await cluster.conversation())?.customer_present);
   await chat.run(write("I am back"));
   await expect("the agent receives the customer's message", BACK_MS, () => desk.run(says("I am back")));
   await shot(chat, "chat-after-the-way-back");
@@ -198,7 +198,7 @@ async function frozen({ desk, chat }) {
   say("freezing the agent workspace's tab");
   await desk.attached((ask) => ask("Page.setWebLifecycleState", { state: "frozen" }));
   await expect("the agent is marked as disconnected", GONE_MS, async () => (await cluster.presence()) === "disconnected");
-  await expect("the conversation is back in the queue", SIGNED_OUT_MS, async () => (await cluster.conversation()).phase === "waiting");
+  await expect("the conversation is back in the queue", SIGNED_OUT_MS, async () => (await cluster.conversation())?.phase === "waiting");
   await desk.attached((ask) => ask("Page.setWebLifecycleState", { state: "active" }));
   await desk.front();
   await expect("the agent workspace reports the sign-out and the lost conversation", BACK_MS, () =>

@@ -99,7 +99,7 @@ await play("bots", async (scene) => {
   const leader = () => soon("the shard has a leader", async () => (await nodes()).find(({ shards }) => shards.some((one) => one.shard === shard && one.role === "leader")))
     .then(({ found }) => found);
   const sue = scene.token("supervisor", "sue");
-  const conversation = async () => (await cluster.ask("/v1/conversations?order=asc", sue))?.conversations[0];
+  const conversation = async () => (await cluster.ask("/v1/conversations?order=asc", sue, 8000))?.conversations[0];
 
   page = `<!doctype html><html lang="ja"><meta name="viewport" content="width=device-width"><title>Shop</title><h1>Shop</h1>
     <script async src="${(await leader()).api}/widget.js" data-widget="${tenant}/shop"></script>`;

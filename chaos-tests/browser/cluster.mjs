@@ -29,6 +29,7 @@ export async function freePorts() {
 export class Cluster {
   async start(kaiwa, folder) {
     const port = await freePorts();
+    this.startedMs = Date.now();
     this.page = `http://127.0.0.1:${port}`;
     this.process = spawn(
       kaiwa,
@@ -45,7 +46,7 @@ export class Cluster {
     let failed;
     this.process.on("error", (error) => (failed = error));
     const token = (who) => new RegExp(`${who} token +(\\S+)`).exec(text)?.[1];
-    await until("the demo is running", 90000, () => {
+    await until("the demo is running", 120000, () => {
       if (failed) throw failed;
       if (this.process.exitCode !== null) throw new Error(`the demo has exited:\n${text}`);
       return token("supervisor");
@@ -84,13 +85,13 @@ export class Cluster {
   }
 
   /** Sends a GET request to each running node in turn. Returns the first successful JSON response, or `null`. */
-  async ask(path, token) {
+  async ask(path, token, timeoutMs = 2000) {
     const { seen } = await this.state();
     for (const { api, answers } of seen.nodes) {
       if (!answers) continue;
       const answer = await fetch(`${api}${path}`, {
         headers: { authorization: `Bearer ${token}` },
-        signal: AbortSignal.timeout(2000),
+        signal: AbortSignal.timeout(timeoutMs),
       }).catch(() => null);
       if (answer?.ok) return answer.json();
     }
@@ -102,8 +103,11 @@ export class Cluster {
     return typeof presence === "object" ? Object.keys(presence)[0] : presence;
   }
 
+  /** Returns the first conversation after the demo's imported history, if there is one and a node responds. */
   async conversation() {
-    return (await this.ask("/v1/conversations?order=asc&limit=1", this.supervisor))?.conversations[0];
+    const path = `/v1/conversations?order=asc&limit=1&started_from_ms=${this.startedMs}`;
+    // A node waits up to five seconds for its search index.
+    return (await this.ask(path, this.supervisor, 8000))?.conversations[0];
   }
 
   async kill(node) {

@@ -95,7 +95,7 @@ try {
   await soon("the widget confirms the subscription", () => page.run(`${inside("#banner")}.innerText.includes("told of answers")`));
 
   await page.run(`location.href = "about:blank"`);
-  const { conversation } = await cluster.conversation();
+  const { conversation } = (await until("the conversation is listed", 20000, () => cluster.conversation())).found;
   await soon("the customer is marked as absent", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
   await desk.front();
   const answer = async (text) => {

@@ -19,7 +19,10 @@ async function task(who, tab, what, does, isDone) {
   [tab.clicks, tab.keys] = [0, 0];
   const began = Date.now();
   await does();
-  await until(what, 20000, isDone);
+  await until(what, 20000, isDone).catch(async (error) => {
+    const dialogs = await tab.run(`[...document.querySelectorAll("dialog[open]")].map((one) => one.innerText).join()`);
+    throw new Error(`${error.message}\nopen dialogs: ${dialogs}`, { cause: error });
+  });
   told.push({ who, what, clicks: tab.clicks, typed: tab.keys, seconds: ((Date.now() - began) / 1000).toFixed(1) });
 }
 

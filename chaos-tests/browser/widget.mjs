@@ -77,7 +77,7 @@ try {
   await has(shop, "rather have blue");
 
   // The customer replies by clicking a choice.
-  const { conversation } = await cluster.conversation();
+  const { conversation } = (await until("the conversation is listed", 20000, () => cluster.conversation())).found;
   const rich = { text: "Shall we send it today?", choices: ["Today", "On Monday"], cards: [{ title: "Gift card", text: "€ 2" }] };
   const api = (await cluster.state()).seen.nodes.find(({ answers }) => answers).api;
   const epoch = (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent)).epoch;

@@ -1,5 +1,7 @@
 //! Imports a few weeks of conversations, so that the demo's search and reports are not empty.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use local_cluster::LocalCluster;
 use protocol::attribute::Attribute;
@@ -13,6 +15,9 @@ use routing::ids::{Millis, TenantId};
 
 use super::fixture::Personas;
 
+/// The longest that the demo's start waits for the history to become searchable.
+const INDEXING_WAIT_MAX: Duration = Duration::from_secs(30);
+const INDEXING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DAYS: u64 = 21;
 const DAY_MS: Millis = 86_400_000;
 const HOUR_MS: Millis = 3_600_000;
@@ -113,6 +118,30 @@ pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Pe
     let failed = report.results.iter().find(|line| line.status == ImportStatus::Failed);
     ensure!(failed.is_none(), "a conversation is invalid: {failed:?}");
     Ok(())
+}
+
+/// Waits until nodes 1 to `nodes` have indexed the history. On a busy machine, lists and searches fail until then.
+pub(super) async fn wait_until_indexed(cluster: &LocalCluster, tenant: TenantId, nodes: u64) -> Result<()> {
+    let http = reqwest::Client::builder().no_proxy().build()?;
+    let indexed = async {
+        for node in 1..=nodes {
+            let url = format!("{}/v1/admin/tenants/{tenant}/search-index", cluster.admin_url(node)?);
+            while !is_indexed(http.get(&url).bearer_auth(cluster.admin_key())).await {
+                tokio::time::sleep(INDEXING_POLL_INTERVAL).await;
+            }
+        }
+        anyhow::Ok(())
+    };
+    // Chat works without the index, so the demo starts anyway.
+    tokio::time::timeout(INDEXING_WAIT_MAX, indexed).await.unwrap_or(Ok(()))
+}
+
+async fn is_indexed(request: reqwest::RequestBuilder) -> bool {
+    let Ok(response) = request.send().await else {
+        return false;
+    };
+    let status = response.json::<serde_json::Value>().await;
+    status.is_ok_and(|status| status["lag_events"] == 0 && status["rebuild_percent"].is_null())
 }
 
 fn generate(personas: &Personas, today: u64) -> Vec<ImportConversation> {

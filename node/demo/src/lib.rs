@@ -182,6 +182,7 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     history::seed(&cluster, issuer.tenant, &personas)
         .await
         .context("failed to import the sample history")?;
+    history::wait_until_indexed(&cluster, issuer.tenant, options.nodes).await?;
     let tokens = Arc::new((
         issuer.token(Role::Customer, VISITOR)?,
         issuer.token(Role::Agent, &personas.yours)?,

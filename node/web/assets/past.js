@@ -10,6 +10,9 @@ function dated(atMs, language = []) {
   return at.toLocaleString(language, { year: "numeric", month: "long", day: "numeric", hour: "2-digit", minute: "2-digit" });
 }
 
+const SEARCH_ATTEMPTS = 4;
+const SEARCH_RETRY_MS = 500;
+
 /** Returns an excerpt as a paragraph in which the matches are marked. */
 function highlighted({ text, highlights }) {
   const parts = highlights.flatMap(({ start, end }, at) => [text.slice(highlights[at - 1]?.end ?? 0, start), make("mark", {}, text.slice(start, end))]);
@@ -71,8 +74,14 @@ export class Past {
     const look = async (cursor) => {
       further.hidden = true;
       state.textContent = say.searching;
-      const answer = await this.api.ask(`/v1/search?${new URLSearchParams({ text, ...(cursor ? { cursor } : {}) })}`);
-      const page = await answer?.json();
+      let answer, page;
+      // An index that is behind, for example after an import, soon catches up.
+      for (let attempt = 1; ; attempt++) {
+        answer = await this.api.ask(`/v1/search?${new URLSearchParams({ text, ...(cursor ? { cursor } : {}) })}`);
+        page = await answer?.json();
+        if (page?.code !== "search_unavailable" || attempt === SEARCH_ATTEMPTS || !state.checkVisibility()) break;
+        await new Promise((resolve) => setTimeout(resolve, SEARCH_RETRY_MS));
+      }
       if (!answer?.ok) {
         state.textContent = page?.detail ?? say.no_connection;
         return;

@@ -19,6 +19,8 @@ use super::writer::{INTERVAL, TenantIndex};
 
 /// How long a query waits for the index to cover its read barrier.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// For how long after its start queries wait for a rebuild to finish. That of a small tenant takes less.
+const REBUILD_GRACE: Duration = Duration::from_secs(5);
 /// The number of queries that use the index at a time, so that searches leave processors for chat.
 const CONCURRENT_QUERIES: usize = 4;
 /// The number of queries that load their results at a time. Each has a thread, which may wait for the archive.
@@ -125,7 +127,8 @@ impl Indexer {
         }
     }
 
-    /// Waits until the tenant's index covers `wanted`, and returns the engine and the tenant's state.
+    /// Waits until the tenant's index covers `wanted` and has all open conversations, and returns the engine and the
+    /// tenant's state. Also waits for a rebuild that has just started, but does not fail because of it.
     pub(super) async fn wait_for(
         &self,
         source: &impl ReplicaSource,
@@ -139,6 +142,7 @@ impl Indexer {
             state.catch_up(source, index, wanted).await;
             self.collect_erasures(&state);
         }
+        let started = Instant::now();
         let covered = async {
             loop {
                 // Looked up each time, because the worker drops the state of a tenant that it does not index yet.
@@ -148,7 +152,14 @@ impl Indexer {
                 if status.failure.is_some() {
                     return None;
                 }
-                if status.is_valid && status.progress.covered.includes(wanted) {
+                let progress = &status.progress;
+                // Data that cannot be read is reported as missing instead, because its retry comes much later.
+                let is_rebuilding = progress.rebuild_percent.is_some() && progress.error.is_none();
+                let is_recent = state.cleared_at.lock().is_some_and(|at| at.elapsed() < REBUILD_GRACE);
+                // The last wait must end before the query times out.
+                let has_time = started.elapsed() + 2 * INTERVAL < WAIT_MAX;
+                let awaits_rebuild = is_rebuilding && (progress.lacks_open || (is_recent && has_time));
+                if status.is_valid && progress.covered.includes(wanted) && !awaits_rebuild {
                     return self.index().map(|index| (index, state));
                 }
                 self.request(&state, wanted);

@@ -132,6 +132,10 @@ impl Rebuild {
         }
     }
 
+    pub(super) fn is_adding_open_conversations(&self) -> bool {
+        matches!(self.stage, Stage::Open { .. })
+    }
+
     pub(super) fn has_skipped_conversations(&self) -> bool {
         !self.gaps.0.is_empty()
     }

@@ -77,6 +77,8 @@ pub(super) struct Progress {
     /// See [`Pending::on_schedule`].
     pub on_schedule: u64,
     pub rebuild_percent: Option<u8>,
+    /// Whether a rebuild has yet to add some of the open conversations.
+    pub lacks_open: bool,
     /// Whether a conversation could not be read.
     pub lacks_conversations: bool,
     /// Whether a contact could not be read.
@@ -215,6 +217,7 @@ impl Tracker {
             covered: pending.coverage(),
             on_schedule: pending.on_schedule(now),
             rebuild_percent: self.rebuild.as_ref().and_then(Rebuild::percent),
+            lacks_open: rebuild.is_some_and(Rebuild::is_adding_open_conversations),
             lacks_conversations,
             lacks_contacts,
             error: self.error.clone(),

@@ -82,6 +82,8 @@ pub(super) struct TenantIndex {
     pub must_purge: AtomicBool,
     /// The numbers of conversations and contacts, until the next write.
     pub documents: Mutex<Option<(u64, u64)>>,
+    /// When this process last emptied the index to rebuild it.
+    pub cleared_at: Mutex<Option<Instant>>,
 }
 
 impl TenantIndex {
@@ -95,6 +97,7 @@ impl TenantIndex {
             must_reopen: AtomicBool::new(false),
             must_purge: AtomicBool::new(false),
             documents: Mutex::default(),
+            cleared_at: Mutex::default(),
         }
     }
 
@@ -231,6 +234,7 @@ impl TenantIndex {
             status.progress.rebuild_percent = Some(0);
         });
         index.clear(self.tenant).await?;
+        *self.cleared_at.lock() = Some(Instant::now());
         self.must_rebuild.store(false, Ordering::Relaxed);
         *self.documents.lock() = None;
         let (_, last) = source

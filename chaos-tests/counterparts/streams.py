@@ -170,11 +170,22 @@ def check(cluster, broker):
     def admin(method, path, body=None):
         return cluster.up[0].ask(method, f"/v1/admin/tenants/{cluster.tenant}/{path}", body)
 
+    def read(path):
+        # With one node killed, a pause of either other node on a busy machine causes an election.
+        def attempt():
+            try:
+                return admin("GET", path)
+            except RuntimeError as error:
+                if '"code":"no_leader"' not in str(error):
+                    raise
+
+        return until("the shard has a leader", attempt)
+
     def status():
-        return admin("GET", "streams")["streams"][0]
+        return read("streams")["streams"][0]
 
     def feed():
-        return admin("GET", "feed?types=conversation.message&limit=500")["events"]
+        return read("feed?types=conversation.message&limit=500")["events"]
 
     def say(chat, text):
         conversation, token = chat

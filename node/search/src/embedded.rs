@@ -31,10 +31,10 @@ use crate::record::Kind;
 const CONCURRENT_WRITES: usize = 4;
 
 /// How far below the node's priority searches run, as a nice value.
-const SEARCH_NICENESS: i32 = 10;
+const SEARCH_NICENESS: i32 = 5;
 
-/// How far below the node's priority writes run. It is less than for searches, so that the index keeps up under load.
-const WRITE_NICENESS: i32 = 5;
+/// How far below the node's priority writes run. It is less than for searches, because lists fail if writes starve.
+const WRITE_NICENESS: i32 = 1;
 
 /// The embedded search engine.
 ///

@@ -10,6 +10,10 @@ const TEXT_BYTES_MAX: usize = 8 << 20;
 const CHANGES_MAX: usize = 10_000;
 /// How long each kind of work may add to a batch. It bounds how long one tenant delays the queries of the others.
 const BUILD_TIME: Duration = Duration::from_millis(100);
+/// The number of changes below which a kind of work gets [`EXTRA_BUILD_TIME`]. Every write has a high fixed cost, so a
+/// busy node that wrote only a few documents at a time would never catch up.
+const TURN_CHANGES_MIN: usize = 128;
+const EXTRA_BUILD_TIME: Duration = Duration::from_millis(1_400);
 
 /// A list of changes with a budget of time and memory.
 pub(super) struct Batch {
@@ -18,6 +22,8 @@ pub(super) struct Batch {
     pub erases: bool,
     text_bytes: usize,
     deadline: Instant,
+    /// The number of changes when the current kind of work began.
+    turn_start: usize,
 }
 
 impl Batch {
@@ -27,6 +33,7 @@ impl Batch {
             erases: false,
             text_bytes: 0,
             deadline: Instant::now() + BUILD_TIME,
+            turn_start: 0,
         }
     }
 
@@ -41,10 +48,13 @@ impl Batch {
     pub(super) fn next_turn(&mut self) -> bool {
         let was_full = self.is_full();
         self.deadline = Instant::now() + BUILD_TIME;
+        self.turn_start = self.changes.len();
         was_full
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.text_bytes >= TEXT_BYTES_MAX || self.changes.len() >= CHANGES_MAX || Instant::now() >= self.deadline
+        let is_small = self.changes.len() < self.turn_start + TURN_CHANGES_MIN;
+        let deadline = self.deadline + if is_small { EXTRA_BUILD_TIME } else { Duration::ZERO };
+        self.text_bytes >= TEXT_BYTES_MAX || self.changes.len() >= CHANGES_MAX || Instant::now() >= deadline
     }
 }

@@ -107,7 +107,10 @@ pub async fn search(
 ) -> Reply<SearchPage> {
     let limit = page_limit(params.limit.or(Some(DEFAULT_LIMIT)), PAGE_MAX)?.min(SEARCH_PAGE_MAX);
     if params.assignee.is_none() && !params.text.as_deref().is_some_and(has_search_terms) {
-        return Err(Problem::bad_request("bad_parameter", "`text` must contain at least one word"));
+        return Err(Problem::bad_request(
+            "bad_parameter",
+            "`text` must contain at least one word",
+        ));
     }
     let FoundConversations { found, page } = find(&state, &identity, &params, limit, true).await?;
     // Excerpts reveal content, so record a view in the audit log for each conversation in which the caller does not

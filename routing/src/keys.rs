@@ -213,7 +213,9 @@ impl Keys {
     pub fn customer(&self, id: &CustomerId) -> CustomerNumber {
         let first = number(&self.hash_key, [id.0.as_bytes(), &[]]);
         let times = self.erasure_count.get(&first);
-        CustomerNumber(times.map_or(first, |times| number(&self.hash_key, [id.0.as_bytes(), &times.to_be_bytes()])))
+        CustomerNumber(times.map_or(first, |times| {
+            number(&self.hash_key, [id.0.as_bytes(), &times.to_be_bytes()])
+        }))
     }
 
     /// Returns the hash that represents a channel address in storage keys.

@@ -46,7 +46,9 @@ pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
 use self::conversation::{close, message, offer, participants, relax, reroute, snooze, start, transfer};
-use self::platform::{bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources};
+use self::platform::{
+    bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources,
+};
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
 use crate::audit;

@@ -34,9 +34,7 @@ impl Feature for AutomationFeature {
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(BotSink::new(state.clone())),
-            Arc::new(AssistantSink {
-                state: state.clone(),
-            }),
+            Arc::new(AssistantSink { state: state.clone() }),
         ]
     }
 }

@@ -3,8 +3,8 @@
 use axum::extract::State;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::service::receipt::Empty;
 use engine::service::abuse;
+use engine::service::receipt::Empty;
 use engine::{AppState, Reply};
 use policy::articles::ArticleHit;
 use policy::language::detect;

@@ -92,7 +92,9 @@ pub async fn export(
 ) -> Result<Response, Problem> {
     let view = state.authorize_read(&identity, conversation).await?;
     if identity.customer().is_none() {
-        state.audit_change(&identity, "export_conversation", conversation).await?;
+        state
+            .audit_change(&identity, "export_conversation", conversation)
+            .await?;
     }
     let export = ConversationExport {
         conversation: state.render_conversation(&identity, &view),

@@ -91,7 +91,10 @@ pub async fn delete_erased_files(
 /// Deletes a file's object. A file in the cluster can have one too, if the write to the store timed out.
 async fn delete_object(service: &FileService, tenant: TenantId, stored: StoredFile) -> anyhow::Result<()> {
     let Some(store) = &service.store else {
-        anyhow::ensure!(stored.bytes > 0, "a file is in an object store, but this node has none configured");
+        anyhow::ensure!(
+            stored.bytes > 0,
+            "a file is in an object store, but this node has none configured"
+        );
         return Ok(());
     };
     let whose = FileRef {

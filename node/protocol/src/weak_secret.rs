@@ -16,7 +16,14 @@ pub enum WeakSecret {
 
 /// Returns whether `value` looks like a placeholder from a sample, such as `…`, `<secret>` or `changeme`.
 pub fn is_placeholder(value: &str) -> bool {
-    const PHRASES: [&str; 6] = ["changeme", "changethis", "replaceme", "placeholder", "yoursecret", "fromtheprovider"];
+    const PHRASES: [&str; 6] = [
+        "changeme",
+        "changethis",
+        "replaceme",
+        "placeholder",
+        "yoursecret",
+        "fromtheprovider",
+    ];
     let value = value.trim().to_lowercase();
     let letters: String = value.chars().filter(|c| c.is_alphanumeric()).collect();
     value.contains('…')

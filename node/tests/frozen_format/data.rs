@@ -116,7 +116,10 @@ fn add_row_keys(all: &mut Description) {
         name: "hello".to_owned(),
     };
     let keys = [
-        (tables::ADDRESSES, tables::address_key(TENANT, &Default::default(), &channel, "+1", 5, 6)),
+        (
+            tables::ADDRESSES,
+            tables::address_key(TENANT, &Default::default(), &channel, "+1", 5, 6),
+        ),
         (tables::AUDIT, tables::feed_key(TENANT, 5)),
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),

@@ -60,12 +60,12 @@ use engine::feed::wants;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use policy::resources::{Resource, Secret, Webhook};
-use runtime::egress::Egress;
 use routing::command::Command;
 use routing::ids::Millis;
 use routing::keys::Keys;
 use routing::resources::Checkpoint;
 use runtime::clock::now_ms;
+use runtime::egress::Egress;
 use runtime::metrics;
 
 use crate::pages::FeedCache;

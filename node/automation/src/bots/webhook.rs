@@ -149,7 +149,13 @@ async fn call(egress: &Egress, bot: &Bot, secret: Option<&Secret>, id: &str, bod
     }
 }
 
-async fn call_once(egress: &Egress, bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, BotCallError> {
+async fn call_once(
+    egress: &Egress,
+    bot: &Bot,
+    secret: Option<&Secret>,
+    id: &str,
+    body: &str,
+) -> Result<BotReply, BotCallError> {
     let request = egress
         .request(Method::POST, bot.url.as_deref().unwrap_or_default())?
         // Overrides the client's own timeout, which may be shorter.

@@ -302,11 +302,18 @@ fn api_key_can_do_what_its_scopes_say() {
     use Action::*;
     let view = view(Phase::Assigned, Some(AgentId(1)));
     let allowed = |scope| {
-        let key = Identity::new(TenantId(1), IdentityKind::ApiKey("crm".into()), Permissions::of(&[scope]));
+        let key = Identity::new(
+            TenantId(1),
+            IdentityKind::ApiKey("crm".into()),
+            Permissions::of(&[scope]),
+        );
         allowed_actions(&key, &view)
     };
     assert_eq!(allowed(Permission::ConversationsRead), [Read, Why]);
-    assert_eq!(allowed(Permission::ConversationsWrite), [PostMessage, PostNote, SetAttributes, Tag]);
+    assert_eq!(
+        allowed(Permission::ConversationsWrite),
+        [PostMessage, PostNote, SetAttributes, Tag]
+    );
     assert!(allowed(Permission::ConversationsHandle).is_empty());
 }
 
@@ -317,7 +324,10 @@ fn reading_and_writing_do_not_allow_managing() {
     let view = view(Phase::Assigned, Some(AgentId(1)));
     assert_eq!(permit_on(&writer, Action::PostMessage, &view), Ok(()));
     for action in [Action::Close, Action::Transfer, Action::Schedule, Action::AssignByHand] {
-        assert!(matches!(permit_on(&writer, action, &view), Err(Denied::Forbidden(_))), "{action:?}");
+        assert!(
+            matches!(permit_on(&writer, action, &view), Err(Denied::Forbidden(_))),
+            "{action:?}"
+        );
     }
 }
 
@@ -339,7 +349,14 @@ fn team_hides_other_queues_unless_the_person_is_involved() {
 
 #[test]
 fn requirements_and_permissions_round_trip_as_text() {
-    for text in ["public", "staff", "operator", "authenticated", "customer", "customer | audit:read"] {
+    for text in [
+        "public",
+        "staff",
+        "operator",
+        "authenticated",
+        "customer",
+        "customer | audit:read",
+    ] {
         assert_eq!(text.parse::<Requirement>().unwrap().to_string(), text);
     }
     for text in ["", "contacts", "contacts:read | public"] {

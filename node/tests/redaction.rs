@@ -110,8 +110,8 @@ async fn redacted_text_is_never_written_to_disk() {
     files(nodes.dir(), &mut all);
     let stands = |text: &str| all.iter().filter(|file| file.contains(text)).count();
     assert!(
-        stands("support") >= 3,
-        "unencrypted text, such as a queue's name, must be found"
+        stands("redaction_rule") >= 3,
+        "unencrypted text, such as a resource's kind, must be found"
     );
     assert_eq!([CARD, WIDE_CARD, "KD-555111"].map(stands), [0; 3]);
 }

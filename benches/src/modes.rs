@@ -112,7 +112,8 @@ pub(crate) struct Finding {
     /// The number of correctness violations, by name. Every count must be 0 for a pass.
     faults: BTreeMap<&'static str, u64>,
     /// The test's measurements, as JSON. The structure differs for each kind of load test.
-    figures: Value,
+    #[serde(rename = "figures")]
+    metrics: Value,
     #[serde(skip)]
     text: String,
     #[serde(skip)]
@@ -263,7 +264,7 @@ impl Output {
 
 impl Finding {
     /// Creates a report and derives its verdict from the failures in `against`.
-    fn new(mode: &'static str, setting: ModeEnvironment, against: Failures, figures: Value, text: String) -> Self {
+    fn new(mode: &'static str, setting: ModeEnvironment, against: Failures, metrics: Value, text: String) -> Self {
         let Failures {
             faults,
             failures,
@@ -284,7 +285,7 @@ impl Finding {
             durability: setting.durability,
             environment: setting.environment,
             faults,
-            figures,
+            metrics,
             text,
             pictures: Vec::new(),
         }

@@ -29,7 +29,7 @@ async function authors(scene, tenant) {
   await goes("page=article");
   await tab.sees(QUESTION, "#unanswered");
   await goes("page=article&id=refunds");
-  await tab.sees("1", "[data-figure=did_not_help]");
+  await tab.sees("1", "[data-metric=did_not_help]");
   await goes("page=article&id=");
   await tab.fills("[name=name]:not([readonly])", "parking");
   await tab.fills("[name='/title/0/value']", "Parking");

@@ -162,9 +162,9 @@ await play("supervisor", async (scene) => {
   const settled = () => sue.has("the page is ready", `!${sue.$("main")}.inert`);
   const goes = (page) => sue.hits("nav a", page).then(() => sue.sees(page, "main h1"));
   const turns = (to) => sue.hits(".tabs button", to).then(settled);
-  const figuresOf = (root) => `Object.fromEntries([...${root}.querySelectorAll("[data-figure]")].map((one) => [one.dataset.figure, one.textContent]))`;
-  const totals = () => sue.run(figuresOf(sue.$(".tiles")));
-  const line = (name, where = "main") => sue.run(figuresOf(`[...document.querySelectorAll("${where} tbody tr")].find((one) => one.firstChild.textContent === "${name}")`));
+  const metricsOf = (root) => `Object.fromEntries([...${root}.querySelectorAll("[data-metric]")].map((one) => [one.dataset.metric, one.textContent]))`;
+  const totals = () => sue.run(metricsOf(sue.$(".tiles")));
+  const line = (name, where = "main") => sue.run(metricsOf(`[...document.querySelectorAll("${where} tbody tr")].find((one) => one.firstChild.textContent === "${name}")`));
   const [from, to] = [yesterday(0), yesterday(24)].map((ms) => new Date(ms).toISOString());
   const report = (by, format = "json") => scene.kaiwa("report", "--tenant", "Mugs", "--from", from, "--to", to, "--by", by, "--format", format);
   const printed = Object.fromEntries(["tenant", "queue", "agent", "channel"].flatMap((by) => JSON.parse(report(by)).rows).map((row) => [row.name ?? row.channel ?? "all", row]));

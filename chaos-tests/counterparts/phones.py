@@ -375,7 +375,7 @@ class Edge:
     def calls(self):
         return json.loads(wait_for(f"http://127.0.0.1:{self.bridge_http}/livez"))["calls"]
 
-    def figure(self, name):
+    def metric(self, name):
         return int(re.search(rf"^kaiwa_bridge_{name} (\d+)", urllib.request.urlopen(f"http://127.0.0.1:{self.bridge_http}/metrics").read().decode(), re.M)[1])
 
     def sipp(self, scenario, port, *more):

@@ -190,7 +190,7 @@ class Story:
         hana.hears("callback-confirmed", since=0)
         hana.becomes("idle")
         assert (self.view(first)["callback"], self.view(second).get("callback")) == (HANA, None), "only Hana's number is eligible for a callback"
-        until("the bridge's metrics show one caller and one callback", lambda: (self.edge.figure("callers"), self.edge.figure("callbacks")) == (1, 1))
+        until("the bridge's metrics show one caller and one callback", lambda: (self.edge.metric("callers"), self.edge.metric("callbacks")) == (1, 1))
         self.revive(killed)
         self.sign("in", "mia")
         mia.picks_up()
@@ -212,7 +212,7 @@ class Story:
             for process in cluster.processes.values():
                 process.kill()
                 process.wait()
-            until("the bridge reports that the nodes are unavailable", lambda: self.edge.figure("nodes_unavailable"))
+            until("the bridge reports that the nodes are unavailable", lambda: self.edge.metric("nodes_unavailable"))
             self.talk(hana, mia)
             ken.hears("music")
         for node in cluster.nodes:

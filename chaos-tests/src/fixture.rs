@@ -465,9 +465,9 @@ impl Fixture {
 pub struct QueueMetrics(BTreeMap<String, Value>);
 
 impl QueueMetrics {
-    /// Returns the value of the metric `figure` for `queue`, or 0 if the report does not include it.
-    pub fn of(&self, queue: &str, figure: &str) -> u64 {
-        self.0.get(queue).and_then(|row| row[figure].as_u64()).unwrap_or(0)
+    /// Returns the value of the metric `metric` for `queue`, or 0 if the report does not include it.
+    pub fn of(&self, queue: &str, metric: &str) -> u64 {
+        self.0.get(queue).and_then(|row| row[metric].as_u64()).unwrap_or(0)
     }
 }
 

@@ -285,7 +285,7 @@ pub enum Event {
         /// The 15-minute interval and the queue, agent or tenant that the metrics cover.
         key: RowKey,
         /// The metrics for the interval. They must be added to any that are already stored under the same key.
-        figures: Arc<Metrics>,
+        metrics: Arc<Metrics>,
     },
     /// A customer received the first agent reply since their conversation entered its current queue.
     Answered {

@@ -172,8 +172,8 @@ impl History {
                     so_far.last_for_customer = entry.seq;
                 }
                 // A conversation that is snoozed without `keep_age` starts a new wait when it wakes.
-                let put_off = matches!(&entry.kind, EntryKind::Scheduled { schedule } if !schedule.keep_age);
-                if put_off || entry.kind == EntryKind::Reopened {
+                let snoozed = matches!(&entry.kind, EntryKind::Scheduled { schedule } if !schedule.keep_age);
+                if snoozed || entry.kind == EntryKind::Reopened {
                     self.ages.remove(&entry.conversation);
                 }
             }

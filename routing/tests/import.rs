@@ -110,10 +110,10 @@ fn marks(events: &[Event]) -> Vec<(Millis, Mark)> {
 fn queue_rows(events: &[Event]) -> BTreeMap<Millis, Metrics> {
     let mut rows: BTreeMap<Millis, Metrics> = BTreeMap::new();
     for event in events {
-        if let Event::ReportClosed { key, figures } = event
+        if let Event::ReportClosed { key, metrics } = event
             && matches!(key.subject, Subject::Queue { .. } | Subject::Visits { .. })
         {
-            rows.entry(key.quarter_ms).or_default().add(figures);
+            rows.entry(key.quarter_ms).or_default().add(metrics);
         }
     }
     rows

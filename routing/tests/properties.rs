@@ -115,8 +115,8 @@ impl World {
         let told: Vec<Event> = events.iter().map(|told| told.event.clone()).collect();
         self.report.hear(self.now_ms, &told);
         for TenantEvent { event, .. } in events {
-            if let Event::ReportClosed { key, figures } = &event {
-                self.left.entry(key.clone()).or_default().add(figures);
+            if let Event::ReportClosed { key, metrics } = &event {
+                self.left.entry(key.clone()).or_default().add(metrics);
             }
             self.history
                 .observe(&event)
@@ -357,8 +357,8 @@ impl World {
     /// already emitted and those still stored.
     fn kpis(&mut self) {
         let mut counted = std::mem::take(&mut self.left);
-        for (key, figures) in self.tenant().report() {
-            counted.entry(key.clone()).or_default().add(figures);
+        for (key, metrics) in self.tenant().report() {
+            counted.entry(key.clone()).or_default().add(metrics);
         }
         // Whatever happened, no tag may have lost more than it gained.
         for (key, lost) in &counted {

@@ -213,7 +213,7 @@ impl Day {
                     outcome: OfferOutcome::Expired,
                     ..
                 } => *self.seen.entry("expired").or_default() += 1,
-                Event::ReportClosed { key, figures } => self.rows.entry(key).or_default().add(&figures),
+                Event::ReportClosed { key, metrics } => self.rows.entry(key).or_default().add(&metrics),
                 _ => {}
             }
         }

@@ -161,10 +161,10 @@ async fn measure(args: &AbuseArgs, visitors: &Handle) -> Result<Finding> {
         pairs::compare(&stage, &clients, &result.accounts).await?,
     );
     clients.leave();
-    let (figures, text) = report(args, &rounds, &flood, &result, &mut failures);
+    let (metrics, text) = report(args, &rounds, &flood, &result, &mut failures);
     let environment = ModeEnvironment::of(&stage, &place, load_before);
     stage.end().await?;
-    Ok(Finding::new("abuse", environment, failures, figures, text))
+    Ok(Finding::new("abuse", environment, failures, metrics, text))
 }
 
 /// Summarizes the delivery latency of the messages that were due in the rounds' quiet periods and in their floods.
@@ -239,10 +239,10 @@ fn report(
         (quiet.count == 0 || flooded.count == 0).then(|| "no legitimate message was measured".to_owned()),
     ];
     failures.invalid(problems.into_iter().flatten());
-    let figures = json!({
+    let metrics = json!({
         "visitors": active, "source_addresses": args.source_addresses, "abuse_rate": args.abuse_rate,
         "rate": args.rate, "rounds": by_round, "quiet": quiet, "flood": flooded, "ratio": ratio,
         "requests": flood.by_step,
     });
-    (figures, out)
+    (metrics, out)
 }

@@ -336,9 +336,9 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     }
     let refused = service.refused.load(Ordering::Relaxed);
     out += &format!("  {refused} delivery attempts failed and were retried\n");
-    let figures = json!({ "messages": count, "refused": refused, "took": all, "killed": killed });
+    let metrics = json!({ "messages": count, "refused": refused, "took": all, "killed": killed });
     let setting = ModeEnvironment::of(&stage, &place, load_before);
-    let finding = Finding::new("channels", setting, against, figures, out);
+    let finding = Finding::new("channels", setting, against, metrics, out);
     stage.end().await?;
     Ok(finding)
 }

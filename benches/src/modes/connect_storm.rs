@@ -389,12 +389,12 @@ fn build_finding(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironmen
         "  accept queue overflows on this machine (each delays a connection by 1 s or more): {refused:.0}"
     );
     let _ = writeln!(out, "  while connecting: {}", cpu(&storm.sample));
-    let figures = json!({
+    let metrics = json!({
         "connections": args.connections, "connected": reached.connected, "rate": args.rate, "role": args.role,
         "processes": args.processes, "source_addresses": args.source_addresses, "took_s": storm.took_s,
         "greeted": greeted, "schedule_lag": lag, "failed": reached.failed, "lost": held.lost,
         "each": each, "before": storm.before, "during": storm.during, "after": storm.after,
         "generators": held.memory, "connecting": storm.sample,
     });
-    Finding::new("connect-storm", setting, against, figures, out)
+    Finding::new("connect-storm", setting, against, metrics, out)
 }

@@ -367,11 +367,11 @@ fn build_finding(
         overtaken.all, overtaken.most_ms, args.overtaken_ms
     );
     let _ = writeln!(out, "  {}", cpu(sample));
-    let figures = json!({
+    let metrics = json!({
         "backlog": args.backlog, "agents": args.agents, "slots": args.slots, "handle_ms": args.handle_ms,
         "filling_s": filling_s, "drain_s": drain_s, "assignments_per_s": per_s,
         "signed_in": Summary::from(&drained.signed_in_us), "assigned": Summary::from(&heard_us),
         "closed": Summary::from(&drained.closed_us), "overtaken": overtaken, "refused": drained.refused, "cpu": sample,
     });
-    Finding::new("drain", setting, against, figures, out)
+    Finding::new("drain", setting, against, metrics, out)
 }

@@ -127,10 +127,10 @@ fn build_finding(
         talked.connections_lost
     );
     let _ = writeln!(out, "  {}", cpu(sample));
-    let figures = json!({
+    let metrics = json!({
         "listeners": args.listeners, "rate": args.rate, "length_s": length_s, "bytes": args.bytes,
         "messages": talked.said.len(), "heard": heard, "ack": acked, "delivery": delivered, "listener": listened,
         "schedule_lag": Summary::from(&talked.lag), "refused": talked.refused, "cpu": sample,
     });
-    Finding::new("fan-out", setting, against, figures, out)
+    Finding::new("fan-out", setting, against, metrics, out)
 }

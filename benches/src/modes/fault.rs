@@ -204,7 +204,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     let calm: Vec<&Sample> = strikes.iter().map(|strike| &strike.sample).collect();
     against.machine(&calm);
     let text = text(args, &dips, &medians, &talked);
-    let figures = json!({
+    let metrics = json!({
         "kind": args.kind,
         "rate": args.rate,
         "conversations": clients.pairs.len(),
@@ -217,7 +217,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         "medians": medians,
     });
     let setting = ModeEnvironment::of(&stage, &place, load_before);
-    let mut finding = Finding::new("fault", setting, against, figures, text);
+    let mut finding = Finding::new("fault", setting, against, metrics, text);
     let (rates, p99s): (Vec<_>, Vec<_>) = strikes.iter().map(|strike| dip::curves(strike, &talked.said)).unzip();
     finding.pictures = vec![
         lines(

@@ -159,8 +159,8 @@ pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode> {
         std::fs::write(out.join("history.md"), &tables)?;
         std::fs::write(out.join("history.svg"), &svg)?;
     }
-    let figures = serde_json::to_value(&results)?;
-    let mut finding = Finding::new("history", setting, failures, figures, format!("\n{tables}\n"));
+    let metrics = serde_json::to_value(&results)?;
+    let mut finding = Finding::new("history", setting, failures, metrics, format!("\n{tables}\n"));
     finding.pictures.push(Chart {
         title: "Cost by size of the history",
         svg,
@@ -198,7 +198,7 @@ async fn measure(args: &HistoryArgs, options: &SiteOptions, dir: &Path) -> Resul
             }
             measured = site.history.conversations;
             args.output.say(&format!("measuring at {measured} conversations\n"))?;
-            // Without a settled node the other figures would mislead, so a problem here skips this size.
+            // Without a settled node the other metrics would mislead, so a problem here skips this size.
             let settled = storage::settle(&site).await;
             let is_settled = settled.is_ok();
             let column = results.sizes.entry(measured).or_default();

@@ -328,10 +328,10 @@ fn build_finding(
         .into_iter()
         .map(|(name, (ack, delivery, cpu))| (name, json!({ "ack": ack, "delivery": delivery, "cpu": cpu })))
         .collect();
-    let figures = json!({
+    let metrics = json!({
         "slow": args.slow, "conversations": args.conversations, "rate": args.rate, "bytes": args.bytes,
         "phases": phases, "cut": slowed.cut, "ends": slowed.ends,
         "memory_first": slowed.memory_first, "memory_before": slowed.memory_before, "memory_most": slowed.memory_most,
     });
-    Finding::new("slow-consumers", setting, against, figures, out)
+    Finding::new("slow-consumers", setting, against, metrics, out)
 }

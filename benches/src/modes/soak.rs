@@ -227,7 +227,7 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
         durability: report.durability.clone(),
         environment: report.environment.clone(),
     };
-    let figures = json!({
+    let metrics = json!({
         "scenario": report.scenario,
         "length_s": report.length_s,
         "warm_up_s": report.warm_up_s,
@@ -235,7 +235,7 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
         "counts": report.counts,
         "changes": changes,
     });
-    Finding::new("soak", setting, against, figures, text)
+    Finding::new("soak", setting, against, metrics, text)
 }
 
 fn text(changes: &Changes) -> String {

@@ -302,12 +302,12 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     row(&mut out, "intended → received, baseline", &before);
     row(&mut out, "intended → received, with two faulty receivers", &during);
     out += &format!("  {}\n", cpu(&phases[1].1));
-    let figures = json!({ "receivers": args.receivers, "rate": args.rate, "before": before, "during": during });
+    let metrics = json!({ "receivers": args.receivers, "rate": args.rate, "before": before, "during": during });
     let finding = Finding::new(
         "webhooks",
         ModeEnvironment::of(&stage, &place, load_before),
         against,
-        figures,
+        metrics,
         out,
     );
     stage.end().await?;

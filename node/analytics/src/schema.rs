@@ -98,33 +98,33 @@ pub(crate) fn presence() -> Vec<Column<(AgentId, Millis, Presence)>> {
 pub(crate) fn interval_columns() -> Vec<Column<ReportLine>> {
     columns! { row: ReportLine;
         interval_start: Timestamp = row.key.interval_ms, "The start of the 15-minute interval";
-        answered: Integer = Some(row.figures.visits.answered), "Answered conversations";
-        answered_within: Integer = Some(row.figures.visits.answered_within), "Those answered within the SLA threshold";
-        answered_wait_ms: Integer = Some(row.figures.visits.answered_wait_ms),
+        answered: Integer = Some(row.metrics.visits.answered), "Answered conversations";
+        answered_within: Integer = Some(row.metrics.visits.answered_within), "Those answered within the SLA threshold";
+        answered_wait_ms: Integer = Some(row.metrics.visits.answered_wait_ms),
             "The total wait of answered conversations";
-        offers_made: Integer = Some(row.figures.work.offers_made), "Offers to agents";
-        offers_accepted: Integer = Some(row.figures.work.offers_accepted), "Accepted offers";
-        offers_declined: Integer = Some(row.figures.work.offers_declined), "Declined offers";
-        offers_expired: Integer = Some(row.figures.work.offers_expired), "Offers that expired";
-        assignments: Integer = Some(row.figures.work.assignments), "Assignments";
-        handled: Integer = Some(row.figures.work.handled), "Assignments that ended by closing or transfer";
-        talk_ms: Integer = Some(row.figures.work.talk_ms), "The total talk time";
-        hold_ms: Integer = Some(row.figures.work.hold_ms), "The total hold time";
-        wrap_ms: Integer = Some(row.figures.work.wrap_ms), "The total wrap-up time";
-        requeued: Integer = Some(row.figures.work.requeued), "Assignments that returned to the queue";
-        transferred_cold: Integer = Some(row.figures.work.transferred_cold), "Cold transfers";
-        transferred_warm: Integer = Some(row.figures.work.transferred_warm), "Warm transfers";
-        replied: Integer = Some(row.figures.work.replied), "First replies";
-        first_reply_sum_ms: Integer = Some(row.figures.work.first_reply_ms), "The total first response time";
-        closed: Integer = Some(row.figures.work.closed), "Closed conversations";
-        resolved_by_agent: Integer = Some(row.figures.work.resolved_by_agent), "Those resolved after an agent replied";
-        resolved_without_agent: Integer = Some(row.figures.work.resolved_without_agent),
+        offers_made: Integer = Some(row.metrics.work.offers_made), "Offers to agents";
+        offers_accepted: Integer = Some(row.metrics.work.offers_accepted), "Accepted offers";
+        offers_declined: Integer = Some(row.metrics.work.offers_declined), "Declined offers";
+        offers_expired: Integer = Some(row.metrics.work.offers_expired), "Offers that expired";
+        assignments: Integer = Some(row.metrics.work.assignments), "Assignments";
+        handled: Integer = Some(row.metrics.work.handled), "Assignments that ended by closing or transfer";
+        talk_ms: Integer = Some(row.metrics.work.talk_ms), "The total talk time";
+        hold_ms: Integer = Some(row.metrics.work.hold_ms), "The total hold time";
+        wrap_ms: Integer = Some(row.metrics.work.wrap_ms), "The total wrap-up time";
+        requeued: Integer = Some(row.metrics.work.requeued), "Assignments that returned to the queue";
+        transferred_cold: Integer = Some(row.metrics.work.transferred_cold), "Cold transfers";
+        transferred_warm: Integer = Some(row.metrics.work.transferred_warm), "Warm transfers";
+        replied: Integer = Some(row.metrics.work.replied), "First replies";
+        first_reply_sum_ms: Integer = Some(row.metrics.work.first_reply_ms), "The total first response time";
+        closed: Integer = Some(row.metrics.work.closed), "Closed conversations";
+        resolved_by_agent: Integer = Some(row.metrics.work.resolved_by_agent), "Those resolved after an agent replied";
+        resolved_without_agent: Integer = Some(row.metrics.work.resolved_without_agent),
             "Those resolved although no agent replied";
-        resolution_ms: Integer = Some(row.figures.work.resolution_ms), "The total time to resolution";
-        repeated: Integer = Some(row.figures.work.repeated), "Resolved conversations whose customer returned";
-        ratings: Integer = Some(row.figures.work.ratings), "Chat ratings";
-        satisfied: Integer = Some(row.figures.work.satisfied), "Ratings of 4 or 5";
-        rating_sum: Integer = Some(row.figures.work.rating_sum), "The sum of the ratings";
+        resolution_ms: Integer = Some(row.metrics.work.resolution_ms), "The total time to resolution";
+        repeated: Integer = Some(row.metrics.work.repeated), "Resolved conversations whose customer returned";
+        ratings: Integer = Some(row.metrics.work.ratings), "Chat ratings";
+        satisfied: Integer = Some(row.metrics.work.satisfied), "Ratings of 4 or 5";
+        rating_sum: Integer = Some(row.metrics.work.rating_sum), "The sum of the ratings";
     }
 }
 
@@ -134,19 +134,19 @@ pub(crate) fn queue_columns() -> Vec<Column<ReportLine>> {
         queue_id: Text = row.key.queue.flatten().and_then(text),
             "The queue, or null for conversations that no queue admitted";
         channel: Text = row.key.channel.as_ref().map(|channel| channel.0.clone()), "The channel";
-        arrived: Integer = Some(row.figures.visits.arrived), "Conversations that began to wait in the queue";
-        moved_in: Integer = Some(row.figures.visits.moved_in), "Waiting conversations that came from another queue";
-        moved_out: Integer = Some(row.figures.visits.moved_out), "Waiting conversations that left for another queue";
-        snoozed: Integer = Some(row.figures.visits.put_off), "Waiting conversations that were snoozed";
-        abandoned: Integer = Some(row.figures.visits.abandoned), "Abandoned conversations";
-        abandoned_within: Integer = Some(row.figures.visits.abandoned_within),
+        arrived: Integer = Some(row.metrics.visits.arrived), "Conversations that began to wait in the queue";
+        moved_in: Integer = Some(row.metrics.visits.moved_in), "Waiting conversations that came from another queue";
+        moved_out: Integer = Some(row.metrics.visits.moved_out), "Waiting conversations that left for another queue";
+        snoozed: Integer = Some(row.metrics.visits.snoozed), "Waiting conversations that were snoozed";
+        abandoned: Integer = Some(row.metrics.visits.abandoned), "Abandoned conversations";
+        abandoned_within: Integer = Some(row.metrics.visits.abandoned_within),
             "Those abandoned within the SLA threshold";
-        short_abandoned: Integer = Some(row.figures.visits.short_abandoned), "Short abandons";
-        abandoned_wait_ms: Integer = Some(row.figures.visits.abandoned_wait_ms),
+        short_abandoned: Integer = Some(row.metrics.visits.short_abandoned), "Short abandons";
+        abandoned_wait_ms: Integer = Some(row.metrics.visits.abandoned_wait_ms),
             "The total wait of abandoned conversations";
-        silent_abandoned: Integer = Some(row.figures.visits.silent_abandoned), "Silent abandons";
-        canceled: Integer = Some(row.figures.visits.canceled), "Canceled conversations";
-        offline: Integer = Some(row.figures.visits.offline), "Conversations that ended with an offline message";
+        silent_abandoned: Integer = Some(row.metrics.visits.silent_abandoned), "Silent abandons";
+        canceled: Integer = Some(row.metrics.visits.canceled), "Canceled conversations";
+        offline: Integer = Some(row.metrics.visits.offline), "Conversations that ended with an offline message";
     }
 }
 
@@ -154,15 +154,15 @@ pub(crate) fn queue_columns() -> Vec<Column<ReportLine>> {
 pub(crate) fn agent_columns() -> Vec<Column<ReportLine>> {
     columns! { row: ReportLine;
         agent_id: Text = row.key.agent.and_then(text), "The agent's ID";
-        signed_in_ms: Integer = Some(row.figures.time.signed_in_ms), "The time signed in";
-        available_ms: Integer = Some(row.figures.time.available_ms), "The time in the available status";
-        handling_ms: Integer = Some(row.figures.time.handling_ms), "The time with at least one conversation";
-        idle_ms: Integer = Some(row.figures.time.idle_ms), "The time available without a conversation";
-        concurrency_ms: Integer = Some(row.figures.time.concurrency_ms),
+        signed_in_ms: Integer = Some(row.metrics.time.signed_in_ms), "The time signed in";
+        available_ms: Integer = Some(row.metrics.time.available_ms), "The time in the available status";
+        handling_ms: Integer = Some(row.metrics.time.handling_ms), "The time with at least one conversation";
+        idle_ms: Integer = Some(row.metrics.time.idle_ms), "The time available without a conversation";
+        concurrency_ms: Integer = Some(row.metrics.time.concurrency_ms),
             "The number of conversations, summed over each millisecond";
-        used_unit_ms: Integer = Some(row.figures.time.used_unit_ms),
+        used_unit_ms: Integer = Some(row.metrics.time.used_unit_ms),
             "The capacity in use, summed over each millisecond";
-        offered_unit_ms: Integer = Some(row.figures.time.offered_unit_ms),
+        offered_unit_ms: Integer = Some(row.metrics.time.offered_unit_ms),
             "The available capacity, summed over each millisecond";
     }
 }

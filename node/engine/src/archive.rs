@@ -52,7 +52,7 @@ struct Inner {
     storage: Arc<Storage>,
     reader: Reader,
     holds: AtomicUsize,
-    /// The figures that the workers report.
+    /// The metrics that the workers report.
     status: Mutex<NodeArchiveStatus>,
     /// Sealing on demand, which results in the shards that it covered.
     sealing: Job<Result<Vec<ShardId>, EngineError>>,

@@ -36,7 +36,7 @@ struct Inner {
     keyring: Keyring,
     reads: ReadPool,
     workers: Workers,
-    figures: ActorMetrics,
+    metrics: ActorMetrics,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
     opened: mpsc::UnboundedSender<ShardId>,
 }
@@ -64,7 +64,7 @@ impl Replicas {
             keyring: Keyring::default(),
             reads: ReadPool::default(),
             workers: Workers::default(),
-            figures: ActorMetrics::default(),
+            metrics: ActorMetrics::default(),
             parts: RwLock::default(),
             opened,
         };
@@ -123,7 +123,7 @@ impl Replicas {
                 directory: self.inner.directory.clone(),
                 keyring: self.inner.keyring.clone(),
                 reads: self.inner.reads.clone(),
-                figures: self.inner.figures.clone(),
+                metrics: self.inner.metrics.clone(),
                 metadata_changes: self.metadata_changes(),
                 sinks: sinks.clone(),
                 workers: self.inner.workers.clone(),

@@ -60,7 +60,7 @@ pub struct LiveQueue {
     /// The queue's name.
     pub name: String,
     /// The queue's metrics for the report's period, including the time statistics of its agents.
-    pub figures: Metrics,
+    pub metrics: Metrics,
     /// How evenly work is spread over the queue's agents: Jain's fairness index of their occupancy, where 1000 means
     /// perfectly even. `None` if there is no data.
     pub occupancy_jain_per_mille: Option<u64>,
@@ -96,25 +96,25 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
         .into_iter()
         .filter(|(agent, _)| visible.as_ref().is_none_or(|visible| visible.contains(agent)))
         .map(|(agent, time)| {
-            let figures = Metrics {
+            let metrics = Metrics {
                 time,
                 ..Metrics::default()
             };
-            (agent, figures)
+            (agent, metrics)
         })
         .collect();
-    times.values().for_each(|figures| all.add(figures));
+    times.values().for_each(|metrics| all.add(metrics));
     let fairness = |ratios: Vec<Ratio>| jain_index(ratios).per_mille();
     let mut agents = [0; 5];
     let mut occupancies: BTreeMap<QueueId, Vec<Ratio>> = BTreeMap::new();
     for view in tenant.agents().filter(|view| scope.has_agent(&view.settings)) {
         agents[place(&view.presence)] += 1;
-        let Some(figures) = times.get(&view.agent) else {
+        let Some(metrics) = times.get(&view.agent) else {
             continue;
         };
         for queue in view.settings.queues.keys() {
-            by_queue.entry(*queue).or_default().add(figures);
-            occupancies.entry(*queue).or_default().push(figures.occupancy());
+            by_queue.entry(*queue).or_default().add(metrics);
+            occupancies.entry(*queue).or_default().push(metrics.occupancy());
         }
     }
     let mut waiting: BTreeMap<QueueId, Vec<(u8, u32, u64)>> = BTreeMap::new();
@@ -129,7 +129,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
     let queues = queues.map(|view| LiveQueue {
         queue: view.queue,
         name: view.settings.name.clone(),
-        figures: by_queue.remove(&view.queue).unwrap_or_default(),
+        metrics: by_queue.remove(&view.queue).unwrap_or_default(),
         occupancy_jain_per_mille: fairness(occupancies.remove(&view.queue).unwrap_or_default()),
         rates: tenant.rates(view.queue).unwrap_or_default(),
         waiting: waiting.remove(&view.queue).unwrap_or_default(),

@@ -311,8 +311,8 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
 
 fn same(what: &str, of: &[Treatment]) {
     let [really, recorded, again] = three_times(of);
-    let of_all = |figures: &RunMetrics| {
-        let (all, level) = (&figures.all, figures.all.service_level().unwrap_or(1.0));
+    let of_all = |metrics: &RunMetrics| {
+        let (all, level) = (&metrics.all, metrics.all.service_level().unwrap_or(1.0));
         (level, all.asa_ms as f64 / 1_000.0, all.abandonment().unwrap_or(0.0))
     };
     let (was, told, is) = (of_all(&really), of_all(&recorded), of_all(&again));

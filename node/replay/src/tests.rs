@@ -108,14 +108,14 @@ fn trace() -> Trace {
 
 #[test]
 fn recorded_metrics_match_the_trace() {
-    let figures = recorded(&trace());
+    let metrics = recorded(&trace());
     assert_eq!(
-        (figures.all.offered, figures.all.answered, figures.all.abandoned),
+        (metrics.all.offered, metrics.all.answered, metrics.all.abandoned),
         (60, 40, 20)
     );
-    assert_eq!(figures.all.longest_ms, 4 * MINUTE_MS);
-    assert_eq!(figures.queues["support"], figures.all);
-    assert_eq!(figures.quarters.iter().map(|(_, offered, ..)| offered).sum::<u64>(), 60);
+    assert_eq!(metrics.all.longest_ms, 4 * MINUTE_MS);
+    assert_eq!(metrics.queues["support"], metrics.all);
+    assert_eq!(metrics.quarters.iter().map(|(_, offered, ..)| offered).sum::<u64>(), 60);
 }
 
 #[test]
@@ -255,22 +255,22 @@ fn business_hours_are_recomputed_for_the_trace_period() {
     let people = People::of(&trace.conversations);
     let (by_file, _) = plan_from_file(&trace, "file", with(of_a_file), Vec::new()).expect("the plan is valid");
     for plan in [recorded_plan(&trace).expect("the plan is valid"), by_file] {
-        let figures = simulate(&trace, &people, &plan, 0).expect("the simulation succeeds");
+        let metrics = simulate(&trace, &people, &plan, 0).expect("the simulation succeeds");
         let in_time = trace
             .conversations
             .iter()
             .filter(|one| one.started_at_ms < 30 * MINUTE_MS);
         let in_time = in_time.count() as u64;
-        assert_eq!((figures.all.offered, in_time), (60, 20), "{}", plan.name);
+        assert_eq!((metrics.all.offered, in_time), (60, 20), "{}", plan.name);
         // Arrivals after closing time are rejected. Earlier ones are answered or abandoned.
         assert_eq!(
-            figures.all.turned_away,
+            metrics.all.turned_away,
             60 - in_time,
             "{}: {:?}",
             plan.name,
-            figures.all
+            metrics.all
         );
-        assert_eq!(figures.queues["support"].offered, in_time, "{}", plan.name);
+        assert_eq!(metrics.queues["support"].offered, in_time, "{}", plan.name);
     }
 }
 

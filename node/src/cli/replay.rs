@@ -186,8 +186,8 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
     let accept_ms = args.accept_after.as_millis() as u64;
     let mut runs: Vec<RunMetrics> = vec![recorded(&trace)];
     for plan in &plans {
-        let figures = simulate(&trace, &people, plan, accept_ms);
-        runs.push(figures.map_err(failed)?);
+        let metrics = simulate(&trace, &people, plan, accept_ms);
+        runs.push(metrics.map_err(failed)?);
     }
     if args.json {
         print_json(&runs)?;

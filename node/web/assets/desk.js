@@ -684,7 +684,7 @@ function actions(known) {
     [open, say.confer, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "conference" })), findTargets)],
     [open && beside.accounts.length, say.bring_in, () => beside.bringIn(chosen)],
     [!guest && beside.accounts.some(({ email }) => email), say.mail_transcript, () => beside.mailTranscript(chosen)],
-    [open, say.put_off, asks(say.until_when, times)],
+    [open, say.snooze, asks(say.until_when, times)],
     [open && tags.length, say.tag, asks(say.which_tag, tagged)],
     [assigned, say.pause, () => about("pause")],
     [paused, say.resume, () => command({ type: "resume", conversation: chosen })],

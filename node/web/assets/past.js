@@ -99,8 +99,8 @@ export class Past {
   async day(me) {
     const { say } = this;
     const began = new Date().setHours(0, 0, 0, 0);
-    const figures = new URLSearchParams({ from_ms: began, until_ms: Date.now() + 60000, agent: me });
-    const [report, last] = await Promise.all([`/v1/reports?${figures}`, `/v1/search?assignee=me&status=closed&started_from_ms=${began}&limit=50`].map(async (path) => {
+    const metrics = new URLSearchParams({ from_ms: began, until_ms: Date.now() + 60000, agent: me });
+    const [report, last] = await Promise.all([`/v1/reports?${metrics}`, `/v1/search?assignee=me&status=closed&started_from_ms=${began}&limit=50`].map(async (path) => {
       const answer = await this.api.ask(path);
       return answer?.ok ? answer.json() : null;
     }));
@@ -115,7 +115,7 @@ export class Past {
       [say.thought, stars],
     ].map(([name, value]) => make("div", {}, element("dt", "", name), element("dd", "", String(value))));
     const back = () => this.day(me);
-    return this.show(say.how_it_went, make("dl", { className: "figures" }, ...told), make("ul", { className: "found" }, ...last.found.map((one) => this.hit(one, back))));
+    return this.show(say.how_it_went, make("dl", { className: "metrics" }, ...told), make("ul", { className: "found" }, ...last.found.map((one) => this.hit(one, back))));
   }
 
   hit({ conversation: one, excerpts }, back) {

@@ -298,7 +298,7 @@ export class Talk {
 
   subtitle(view) {
     const { say } = this;
-    if (view?.phase === "scheduled") return say.put_off(view.schedule ? clock(view.schedule.at_ms, say.code) : "…");
+    if (view?.phase === "scheduled") return say.snoozed_until(view.schedule ? clock(view.schedule.at_ms, say.code) : "…");
     if (view?.phase !== "waiting") return say[view?.phase];
     const place = this.places.get(this.current);
     return `${view.callback ? say.will_call(view.callback) : say.waiting}${place ? say.place(place.position, this.estimate(place)) : ""}`;
@@ -377,7 +377,7 @@ export class Talk {
       case "paused":
         return say.was_paused;
       case "scheduled":
-        return say.put_off(clock(content.at_ms, say.code));
+        return say.snoozed_until(clock(content.at_ms, say.code));
       case "callback_requested":
         return say.called_back(content.contact);
       case "external_participant":

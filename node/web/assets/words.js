@@ -60,7 +60,7 @@ const en = {
   assigned: "An agent is with you",
   paused: "Paused; write to go on",
   closed: "Ended",
-  put_off: (at) => `Put off until ${at}`,
+  snoozed_until: (at) => `Put off until ${at}`,
   will_call: (contact) => `We will call you back (${contact}).`,
   place: (place, time) => ` You are number ${place}${time ? `; ${time}` : ""}.`,
 
@@ -139,7 +139,7 @@ const ja = {
   assigned: "担当者が対応しています",
   paused: "一時停止中です。メッセージを送ると再開します",
   closed: "終了",
-  put_off: (at) => `${at}まで保留中`,
+  snoozed_until: (at) => `${at}まで保留中`,
   will_call: (contact) => `折り返しご連絡します（${contact}）。`,
   place: (place, time) => `${place}番目にお待ちです${time ? `。待ち時間は${time}` : ""}。`,
 

@@ -9,7 +9,7 @@ use crate::limits::PRIORITY_MAX;
 
 impl Index {
     pub(super) fn metrics(&self) -> Vec<QueueMetrics> {
-        let mut figures: Vec<QueueMetrics> = (self.queues.iter())
+        let mut metrics: Vec<QueueMetrics> = (self.queues.iter())
             .map(|queue| QueueMetrics {
                 queue: queue.id,
                 depth: [0; PRIORITY_MAX as usize + 1],
@@ -22,15 +22,15 @@ impl Index {
             .collect();
         for (_, waiting) in self.waiting.iter() {
             let queue = self.specs[self.classes[waiting.class].key.spec].key.queue;
-            let figure = &mut figures[queue as usize];
-            figure.depth[usize::from(waiting.priority.min(PRIORITY_MAX))] += 1;
+            let entry = &mut metrics[queue as usize];
+            entry.depth[usize::from(waiting.priority.min(PRIORITY_MAX))] += 1;
             if waiting.awaits_opening {
                 continue; // the wait starts when the queue opens
             }
-            let oldest = figure
+            let oldest = entry
                 .oldest_since_ms
                 .map_or(waiting.since_ms, |oldest| oldest.min(waiting.since_ms));
-            figure.oldest_since_ms = Some(oldest);
+            entry.oldest_since_ms = Some(oldest);
         }
         let wanted: Vec<BitSet> = self
             .queues
@@ -40,30 +40,30 @@ impl Index {
         for (_, agent) in self.agents.iter() {
             let profile = &self.profiles[agent.profile];
             for &queue in &profile.queues {
-                let figure = &mut figures[queue as usize];
+                let entry = &mut metrics[queue as usize];
                 *match agent.presence {
-                    PresenceKind::Available => &mut figure.agents.available,
-                    PresenceKind::Away => &mut figure.agents.away,
-                    PresenceKind::Draining => &mut figure.agents.draining,
-                    PresenceKind::Disconnected => &mut figure.agents.disconnected,
-                    PresenceKind::Offline => &mut figure.agents.offline,
+                    PresenceKind::Available => &mut entry.agents.available,
+                    PresenceKind::Away => &mut entry.agents.away,
+                    PresenceKind::Draining => &mut entry.agents.draining,
+                    PresenceKind::Disconnected => &mut entry.agents.disconnected,
+                    PresenceKind::Offline => &mut entry.agents.offline,
                 } += 1;
                 if agent.presence == PresenceKind::Available {
-                    figure.slots += slots(profile);
-                    figure.free_slots += free_slots(agent, profile, |_| true);
+                    entry.slots += slots(profile);
+                    entry.free_slots += free_slots(agent, profile, |_| true);
                     let wanted = &wanted[queue as usize];
-                    figure.eligible_free_slots +=
+                    entry.eligible_free_slots +=
                         free_slots(agent, profile, |slot| wanted.contains(profile.pools[slot]));
                 }
             }
         }
-        let mut known: Vec<_> = figures
+        let mut known: Vec<_> = metrics
             .into_iter()
             .zip(&self.queues)
             .filter(|(_, queue)| queue.known)
-            .map(|(figure, _)| figure)
+            .map(|(entry, _)| entry)
             .collect();
-        known.sort_by_key(|figure| figure.queue);
+        known.sort_by_key(|entry| entry.queue);
         known
     }
 

@@ -46,7 +46,7 @@ impl Metrics {
         v.arrived
             .saturating_add(v.moved_in)
             .saturating_sub(v.moved_out)
-            .saturating_sub(v.put_off)
+            .saturating_sub(v.snoozed)
     }
 
     /// Returns the service level among answered conversations only: answered within the SLA threshold / answered.
@@ -249,7 +249,7 @@ mod tests {
     /// answered late and 10 abandoned within the threshold. Only the treatment of abandoned conversations differs.
     #[test]
     fn service_level_variants_treat_abandonment_differently() {
-        let figures = Metrics {
+        let metrics = Metrics {
             visits: Visits {
                 arrived: 100,
                 answered: 90,
@@ -261,15 +261,15 @@ mod tests {
             ..Metrics::default()
         };
         let shown = [
-            figures.service_level_answered(),
-            figures.service_level_abandon_negative(),
-            figures.service_level(),
-            figures.service_level_abandon_positive(),
+            metrics.service_level_answered(),
+            metrics.service_level_abandon_negative(),
+            metrics.service_level(),
+            metrics.service_level_abandon_positive(),
         ]
         .map(Ratio::per_mille);
         assert_eq!(shown, [Some(778), Some(700), Some(778), Some(800)]);
-        assert_eq!(figures.service_level(), Ratio::new(70u64, 90u64));
-        assert_eq!(figures.abandonment().per_mille(), Some(100));
+        assert_eq!(metrics.service_level(), Ratio::new(70u64, 90u64));
+        assert_eq!(metrics.abandonment().per_mille(), Some(100));
     }
 
     #[test]
@@ -282,12 +282,12 @@ mod tests {
 
     #[test]
     fn short_abandons_can_be_left_out() {
-        let mut figures = Metrics::default();
-        figures.visits.arrived = 20;
-        figures.visits.abandoned = 5;
-        figures.visits.short_abandoned = 2;
-        assert_eq!(figures.abandonment(), Ratio::new(5u64, 20u64));
-        assert_eq!(figures.abandonment_without_short(), Ratio::new(3u64, 18u64));
+        let mut metrics = Metrics::default();
+        metrics.visits.arrived = 20;
+        metrics.visits.abandoned = 5;
+        metrics.visits.short_abandoned = 2;
+        assert_eq!(metrics.abandonment(), Ratio::new(5u64, 20u64));
+        assert_eq!(metrics.abandonment_without_short(), Ratio::new(3u64, 18u64));
     }
 
     #[test]

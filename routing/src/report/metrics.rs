@@ -45,7 +45,7 @@ sums! {
         moved_out,
         /// The number of conversations that were snoozed while waiting. They count as arrivals again when the snooze
         /// ends.
-        put_off,
+        snoozed,
         /// The number of conversations that received a first reply from an agent.
         answered,
         /// The number of conversations that were answered within the queue's `sla_threshold_ms`. The wait is measured

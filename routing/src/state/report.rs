@@ -310,8 +310,8 @@ impl ReportFold<'_> {
             let Some(key) = first.filter(|key| too_many || (self.changes.interval_ended && old(key))) else {
                 return leaving;
             };
-            if let Some(figures) = rows.remove(&key) {
-                leaving.push(Event::ReportClosed { key, figures });
+            if let Some(metrics) = rows.remove(&key) {
+                leaving.push(Event::ReportClosed { key, metrics });
             }
         }
     }

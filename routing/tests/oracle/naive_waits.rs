@@ -145,7 +145,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         let left_at_ms = end.left_at_ms.filter(|_| !is_served_when_absent);
         let waited_ms = left_at_ms.unwrap_or(end.at_ms).saturating_sub(begun.at_ms);
         row(begun.at_ms, queue, &|row| match end.phase {
-            Phase::Scheduled => row.visits.put_off += 1,
+            Phase::Scheduled => row.visits.snoozed += 1,
             _ if end.is_active_in_queue() => row.visits.moved_out += 1,
             _ if gave_up => {
                 row.visits.abandoned += 1;

@@ -18,7 +18,7 @@ pub(crate) enum Part {
     Complete(u8),
     Speak(u8),
     /// Snoozes a conversation: (conversation, duration in milliseconds, agent to wait for, `keep_age`).
-    PutOff(u8, u16, Option<u8>, bool),
+    Snooze(u8, u16, Option<u8>, bool),
     Begin(u8),
     Callback(u8),
     Rate(u8, u8),
@@ -33,7 +33,7 @@ pub(super) fn part() -> impl Strategy<Value = Part> {
         2 => any().prop_map(Part::Complete),
         1 => any().prop_map(Part::Speak),
         3 => (any(), 1..3_000u16, prop::option::of(any()), prop::bool::ANY)
-            .prop_map(|(c, ms, whose, keep_age)| Part::PutOff(c, ms, whose, keep_age)),
+            .prop_map(|(c, ms, whose, keep_age)| Part::Snooze(c, ms, whose, keep_age)),
         1 => any().prop_map(Part::Begin),
         2 => any().prop_map(Part::Callback),
         1 => (any(), 1..6u8).prop_map(|(c, rating)| Part::Rate(c, rating)),
@@ -93,7 +93,7 @@ impl Part {
                     body: body(),
                 }
             }
-            Self::PutOff(c, ms, whose, keep_age) => {
+            Self::Snooze(c, ms, whose, keep_age) => {
                 let latest_ms = now_ms + u64::from(*ms);
                 let until = match whose {
                     Some(whose) => ScheduleUntil::AgentReturns {

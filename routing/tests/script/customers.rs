@@ -108,7 +108,7 @@ pub(super) fn external_participant(names: &mut Names, args: &mut Arguments<'_>) 
     })
 }
 
-/// Parses `fate c1 7 delivered`, which sets the delivery status of a sent message.
+/// Parses `delivery c1 7 delivered`, which sets the delivery status of a sent message.
 pub(super) fn delivery_status(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let sent = SentMessage::Entry {
         conversation: names.conversation(args.next("conversation")?),
@@ -121,7 +121,7 @@ pub(super) fn delivery_status(names: &mut Names, args: &mut Arguments<'_>) -> Fa
         },
         None => sent,
     };
-    let delivery = match args.next("fate")? {
+    let delivery = match args.next("status")? {
         "taken" => DeliveryStatus::Accepted(args.key("as").map(str::parse).transpose()?),
         "delivered" => DeliveryStatus::Delivered,
         "read" => DeliveryStatus::Read,

@@ -548,7 +548,7 @@ pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -
         },
         "receive" => customers::receive(names, args)?,
         "turn" => customers::turn(names, args)?,
-        "fate" => customers::delivery_status(names, args)?,
+        "delivery" => customers::delivery_status(names, args)?,
         "accounts" => customers::accounts(args),
         "write_first" => customers::write_first(names, args)?,
         "external" => customers::external_participant(names, args)?,

@@ -443,8 +443,8 @@ impl Runner {
                 }
             }
             "report" => {
-                for (key, figures) in tenant.report().filter(|(key, _)| has_counters(key)) {
-                    writeln!(out, "{}", self.names.report(key, figures))?;
+                for (key, metrics) in tenant.report().filter(|(key, _)| has_counters(key)) {
+                    writeln!(out, "{}", self.names.report(key, metrics))?;
                 }
             }
             "mentions" => {

@@ -534,7 +534,7 @@ impl Names {
             Event::Rated {
                 conversation, rating, ..
             } => format!("rated {} {rating}", self.c(*conversation)),
-            Event::ReportClosed { key, figures } => self.report(key, figures),
+            Event::ReportClosed { key, metrics } => self.report(key, metrics),
             Event::Answered {
                 conversation,
                 queue,
@@ -568,7 +568,7 @@ impl Names {
     }
 
     /// Formats a report row, omitting counters that are zero.
-    pub(super) fn report(&self, key: &RowKey, figures: &Metrics) -> String {
+    pub(super) fn report(&self, key: &RowKey, metrics: &Metrics) -> String {
         let subject = match &key.subject {
             Subject::Queue { queue, channel } => {
                 format!("{} {}", queue.map_or("no queue", |queue| self.q(queue)), channel.0)
@@ -593,11 +593,11 @@ impl Names {
             Subject::Load { queue, .. } => format!("load of {}", self.q(*queue)),
         };
         let mut line = format!("report of {subject} from {}:", time(key.quarter_ms));
-        let sums = figures
+        let sums = metrics
             .visits
             .list()
-            .chain(figures.work.list())
-            .chain(figures.time.list());
+            .chain(metrics.work.list())
+            .chain(metrics.time.list());
         for (name, value) in sums.filter(|(_, value)| *value > 0) {
             line += &match name.strip_suffix("_ms").filter(|_| !name.ends_with("_unit_ms")) {
                 Some(what) => format!(" {what}={}", time(value)),

@@ -174,20 +174,20 @@ fn on_shard<'a>(strike: &InjectedFault, said: impl Iterator<Item = &'a MessageTi
 /// Returns the median of each measurement over all faults. A missing value counts as infinite, and an infinite median
 /// is returned as `None`.
 pub(super) fn medians(dips: &[Dip]) -> BTreeMap<&'static str, Option<f64>> {
-    let figure = |of: fn(&Dip) -> Option<f64>| {
+    let metric = |of: fn(&Dip) -> Option<f64>| {
         let values: Vec<f64> = dips.iter().map(|dip| of(dip).unwrap_or(f64::INFINITY)).collect();
         median(&values).filter(|median| median.is_finite())
     };
     BTreeMap::from([
-        ("next_ack_ms", figure(|dip| dip.next_ack_ms)),
-        ("others_next_ack_ms", figure(|dip| dip.others_next_ack_ms)),
-        ("own_next_ack_ms", figure(|dip| dip.own_next_ack_ms)),
-        ("gap_ms", figure(|dip| Some(dip.gap_ms))),
-        ("p99_before_ms", figure(|dip| Some(dip.p99_before_ms))),
-        ("normal_ms", figure(|dip| dip.normal_ms)),
-        ("others_normal_ms", figure(|dip| dip.others_normal_ms)),
-        ("dip_message_s", figure(|dip| Some(dip.dip_message_s))),
-        ("back_s", figure(|dip| Some(dip.back_s))),
+        ("next_ack_ms", metric(|dip| dip.next_ack_ms)),
+        ("others_next_ack_ms", metric(|dip| dip.others_next_ack_ms)),
+        ("own_next_ack_ms", metric(|dip| dip.own_next_ack_ms)),
+        ("gap_ms", metric(|dip| Some(dip.gap_ms))),
+        ("p99_before_ms", metric(|dip| Some(dip.p99_before_ms))),
+        ("normal_ms", metric(|dip| dip.normal_ms)),
+        ("others_normal_ms", metric(|dip| dip.others_normal_ms)),
+        ("dip_message_s", metric(|dip| Some(dip.dip_message_s))),
+        ("back_s", metric(|dip| Some(dip.back_s))),
     ])
 }
 

@@ -210,12 +210,13 @@ impl Results {
     pub(super) fn read(file: &Path) -> Result<Self> {
         #[derive(Deserialize)]
         struct Report {
-            figures: Results,
+            #[serde(rename = "figures")]
+            metrics: Results,
         }
         let report: Option<Report> = site::load(file)?;
         Ok(report
             .with_context(|| format!("{} does not exist", file.display()))?
-            .figures)
+            .metrics)
     }
 
     /// Adds the sizes, and the steps with a history of their own, that only `earlier` has.

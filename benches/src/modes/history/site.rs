@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::api::{Api, Refusal, Response};
 use super::text::Transcript;
 
-/// The ID of the node that holds the history. There is only one, so all figures are per replica.
+/// The ID of the node that holds the history. There is only one, so all metrics are per replica.
 pub(super) const NODE: u64 = 1;
 pub(super) const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00bf);
 /// The number of conversations that an agent handles at once.

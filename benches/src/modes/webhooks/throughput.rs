@@ -136,12 +136,12 @@ pub(super) async fn measure(args: &WebhooksArgs, events: u64) -> Result<Finding>
         "\nwebhooks: {rate:.0} events/s ({} events in {} requests that took {} ms each)\n",
         received.events, received.requests, args.delay_ms
     );
-    let figures = json!({
+    let metrics = json!({
         "events": received.events, "requests": received.requests, "events_per_second": rate,
         "delay_ms": args.delay_ms, "batch_size": args.batch_size, "concurrency": args.concurrency,
     });
     let environment = ModeEnvironment::of(&stage, &place, load_before);
-    let finding = Finding::new("webhooks", environment, failures, figures, text);
+    let finding = Finding::new("webhooks", environment, failures, metrics, text);
     stage.end().await?;
     Ok(finding)
 }

@@ -218,12 +218,12 @@ mod tests {
         let mut out = Vec::new();
         let late = (0..many).map(|n| {
             let now = begin + millis(n);
-            let fate = line.decide(now, 1000);
-            out.extend(fate.due.map(|due| (due, fate.number)));
-            if fate.twice {
-                out.extend(fate.due.map(|due| (due, fate.number)));
+            let outcome = line.decide(now, 1000);
+            out.extend(outcome.due.map(|due| (due, outcome.number)));
+            if outcome.twice {
+                out.extend(outcome.due.map(|due| (due, outcome.number)));
             }
-            fate.due.map(|due| due - now)
+            outcome.due.map(|due| due - now)
         });
         let late = late.collect();
         out.sort();
@@ -301,8 +301,11 @@ mod tests {
         };
         let mut line = line(1, how);
         let now = Instant::now();
-        let fates: Vec<_> = (0..20).map(|_| line.decide(now, 1024)).collect();
-        let due: Vec<_> = fates.iter().filter_map(|fate| fate.due.map(|due| due - now)).collect();
+        let outcomes: Vec<_> = (0..20).map(|_| line.decide(now, 1024)).collect();
+        let due: Vec<_> = outcomes
+            .iter()
+            .filter_map(|outcome| outcome.due.map(|due| due - now))
+            .collect();
         let even: Vec<_> = (1..=10).map(|n| millis(10) * n).collect();
         assert_eq!(due, even, "each KiB takes 10 ms, and the queue holds ten packets");
         assert_eq!(line.counters().overflowed, 10);

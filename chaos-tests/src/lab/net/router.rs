@@ -343,14 +343,14 @@ impl Worker {
             state.strays += 1;
             return;
         };
-        let fate = state.line(line, self.shared.seed).decide(now, bytes);
-        let Some(due) = fate.due else { return };
-        for _ in 0..1 + u32::from(fate.twice) {
+        let outcome = state.line(line, self.shared.seed).decide(now, bytes);
+        let Some(due) = outcome.due else { return };
+        for _ in 0..1 + u32::from(outcome.twice) {
             if due <= now {
-                send(&mut state, line, fate.number, packet);
+                send(&mut state, line, outcome.number, packet);
             } else {
                 self.order += 1;
-                let (order, number, packet) = (self.order, fate.number, packet.to_vec());
+                let (order, number, packet) = (self.order, outcome.number, packet.to_vec());
                 self.waiting.push(Waiting {
                     due,
                     order,

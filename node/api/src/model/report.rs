@@ -254,7 +254,7 @@ fn thousandths(of: Option<u64>) -> Option<f64> {
 
 impl From<&ReportLine> for ReportRow {
     fn from(line: &ReportLine) -> Self {
-        let f = &line.figures;
+        let f = &line.metrics;
         Self {
             interval_ms: line.key.interval_ms,
             queue: line
@@ -303,7 +303,7 @@ impl From<&ReportLine> for ReportRow {
             arrived: f.visits.arrived,
             moved_in: f.visits.moved_in,
             moved_out: f.visits.moved_out,
-            snoozed: f.visits.put_off,
+            snoozed: f.visits.snoozed,
             answered: f.visits.answered,
             answered_within: f.visits.answered_within,
             abandoned: f.visits.abandoned,
@@ -450,7 +450,7 @@ impl From<LiveReport> for LiveBody {
         let queue = |queue: engine::reports::LiveQueue| {
             let mut line = ReportLine {
                 name: Some(queue.name),
-                figures: queue.figures,
+                metrics: queue.metrics,
                 ..ReportLine::default()
             };
             line.key.queue = Some(Some(queue.queue));
@@ -468,7 +468,7 @@ impl From<LiveReport> for LiveBody {
             }
         };
         let all = ReportLine {
-            figures: live.all,
+            metrics: live.all,
             ..ReportLine::default()
         };
         Self {

@@ -269,10 +269,10 @@ pub(crate) async fn build_report(
             served
                 .keys()
                 .for_each(|line| _ = body.lines.entry(line.clone()).or_default());
-            for (line, figures) in &mut body.lines {
+            for (line, metrics) in &mut body.lines {
                 // A conversation that started in the range may have been answered after it, so cap the rate at 1.
                 let served = served.get(line).copied().unwrap_or_default();
-                figures.conversion = part(figures.converted, served.max(figures.converted));
+                metrics.conversion = part(metrics.converted, served.max(metrics.converted));
             }
         }
     }
@@ -308,8 +308,8 @@ async fn answered(
         ];
         // An order is credited to the last queue and assignee, which may not be the ones that first answered.
         match by {
-            Some(FeedbackGrouping::Queue | FeedbackGrouping::Agent) => (key.concat(), line.figures.work.assignments),
-            _ => (key.concat(), line.figures.visits.answered),
+            Some(FeedbackGrouping::Queue | FeedbackGrouping::Agent) => (key.concat(), line.metrics.work.assignments),
+            _ => (key.concat(), line.metrics.visits.answered),
         }
     });
     Ok(lines.filter(|(_, count)| *count > 0).collect())

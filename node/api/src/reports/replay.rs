@@ -124,19 +124,19 @@ impl From<Numbers> for ReplayMetrics {
 }
 
 impl ReplayRun {
-    fn of(figures: RunMetrics, notes: Vec<String>) -> Self {
-        let last = figures.waits_ms.len().saturating_sub(1);
-        let waits = (0..=20).filter_map(|at| figures.waits_ms.get(last.min((last + 1) * at / 20)));
+    fn of(metrics: RunMetrics, notes: Vec<String>) -> Self {
+        let last = metrics.waits_ms.len().saturating_sub(1);
+        let waits = (0..=20).filter_map(|at| metrics.waits_ms.get(last.min((last + 1) * at / 20)));
         Self {
             waits_ms: waits.copied().collect(),
-            all: figures.all.into(),
-            queues: figures
+            all: metrics.all.into(),
+            queues: metrics
                 .queues
                 .into_iter()
                 .map(|(name, its)| (name, its.into()))
                 .collect(),
-            occupancy: figures.occupancy,
-            beyond_known_patience: figures.beyond_known_patience,
+            occupancy: metrics.occupancy,
+            beyond_known_patience: metrics.beyond_known_patience,
             notes,
         }
     }
@@ -205,8 +205,8 @@ fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayResponse, Probl
     let (people, until) = (People::of(&trace.conversations), Instant::now() + REPLAY_DEADLINE);
     let run = |(number, policy): (u32, Policy)| {
         let (plan, lost) = plan_from_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
-        let figures = simulate_until(trace, &people, &plan, ACCEPT_DELAY_MS, Some(until));
-        figures.map(|figures| ReplayRun::of(figures, lost)).map_err(failed)
+        let metrics = simulate_until(trace, &people, &plan, ACCEPT_DELAY_MS, Some(until));
+        metrics.map(|metrics| ReplayRun::of(metrics, lost)).map_err(failed)
     };
     Ok(ReplayResponse {
         recorded: ReplayRun::of(recorded(trace), Vec::new()),

@@ -97,15 +97,15 @@ pub struct WallboardMetrics {
 }
 
 impl From<&Metrics> for WallboardMetrics {
-    fn from(figures: &Metrics) -> Self {
+    fn from(metrics: &Metrics) -> Self {
         Self {
-            offered: figures.offered(),
-            answered: figures.visits.answered,
-            abandoned: figures.visits.abandoned,
-            service_level: share(figures.service_level()),
-            average_speed_of_answer_ms: figures.average_speed_of_answer_ms().mean(),
-            offer_acceptance: share(figures.offer_acceptance()),
-            occupancy: share(figures.occupancy()),
+            offered: metrics.offered(),
+            answered: metrics.visits.answered,
+            abandoned: metrics.visits.abandoned,
+            service_level: share(metrics.service_level()),
+            average_speed_of_answer_ms: metrics.average_speed_of_answer_ms().mean(),
+            offer_acceptance: share(metrics.offer_acceptance()),
+            occupancy: share(metrics.occupancy()),
         }
     }
 }
@@ -126,7 +126,7 @@ impl Wallboard {
             sla_threshold_ms: queue.sla_threshold_ms,
             first: queue.first,
             now: queue.counts,
-            recent: (&recent.figures).into(),
+            recent: (&recent.metrics).into(),
         });
         Self {
             at_ms: board.live.at_ms,

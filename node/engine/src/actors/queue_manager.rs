@@ -77,7 +77,7 @@ pub struct QueueManagerState {
     unknown: Vec<DecisionId>,
     barrier_runs: bool,
     wake: Option<(u64, JoinHandle<()>)>,
-    figures: JoinHandle<()>,
+    metrics: JoinHandle<()>,
     /// The tenant and queue names in the last metrics update, used to remove stale series.
     reported: (String, BTreeMap<QueueId, String>),
     /// The number of metrics updates so far.
@@ -86,7 +86,7 @@ pub struct QueueManagerState {
 
 impl Drop for QueueManagerState {
     fn drop(&mut self) {
-        self.figures.abort();
+        self.metrics.abort();
         if let Some((_, wake)) = &self.wake {
             wake.abort();
         }
@@ -252,9 +252,9 @@ impl QueueManager {
         if let Some(kpis) = &kpis {
             crate::actors::telemetry::report_kpis(&tenant, kpis);
         }
-        for figures in state.decider.queue_metrics() {
-            if let Some(name) = names.get(&figures.queue) {
-                crate::actors::telemetry::report_queue(&tenant, name, &figures, now_ms);
+        for metrics in state.decider.queue_metrics() {
+            if let Some(name) = names.get(&metrics.queue) {
+                crate::actors::telemetry::report_queue(&tenant, name, &metrics, now_ms);
             }
         }
         let (before, queues) = std::mem::replace(&mut state.reported, (tenant, names));
@@ -290,7 +290,7 @@ impl Actor for QueueManager {
             (index, Decider::starting_at(index, views))
         };
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
-        let figures = tokio::spawn(async move {
+        let metrics = tokio::spawn(async move {
             loop {
                 let _ = mailbox.post(QueueManagerMessage::UpdateMetrics);
                 tokio::time::sleep(METRICS_INTERVAL).await;
@@ -303,7 +303,7 @@ impl Actor for QueueManager {
             unknown: Vec::new(),
             barrier_runs: false,
             wake: None,
-            figures,
+            metrics,
             reported: Default::default(),
             reports: 0,
         };
@@ -346,9 +346,9 @@ impl Actor for QueueManager {
                 return Ok(());
             }
             QueueManagerMessage::Room(queue, reply) => {
-                let figures = state.decider.queue_metrics();
-                let theirs = figures.iter().find(|figures| figures.queue == queue);
-                let _ = reply.send(theirs.map_or(0, |figures| figures.free_slots));
+                let metrics = state.decider.queue_metrics();
+                let theirs = metrics.iter().find(|metrics| metrics.queue == queue);
+                let _ = reply.send(theirs.map_or(0, |metrics| metrics.free_slots));
                 return Ok(());
             }
         }

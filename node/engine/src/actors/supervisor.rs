@@ -71,7 +71,7 @@ pub struct ShardSupervisor {
     /// A receiver that is signaled when the cluster metadata may have changed.
     pub metadata_changes: watch::Receiver<()>,
     /// The actor gauges, which all shards of this node share.
-    pub figures: ActorMetrics,
+    pub metrics: ActorMetrics,
     /// The node's background workers.
     pub workers: Workers,
     /// The features that react to events with side effects, such as webhook delivery.
@@ -389,16 +389,16 @@ impl ShardSupervisor {
             )
         });
         let agents = actors.map(|c| (c.agents.len(), c.agents.values().map(Mailbox::depth).sum()));
-        for (actor_type, figures) in [
+        for (actor_type, metrics) in [
             (crate::actors::queue_manager::ACTOR_TYPE, managers),
             (crate::actors::conversation::ACTOR_TYPE, conversations),
             (crate::actors::agent::ACTOR_TYPE, agents),
         ] {
-            self.figures.report(
+            self.metrics.report(
                 self.shard,
                 actor_type,
-                count(figures.map(|f| f.0)),
-                count(figures.map(|f| f.1)),
+                count(metrics.map(|f| f.0)),
+                count(metrics.map(|f| f.1)),
             );
         }
     }

@@ -107,16 +107,16 @@ fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
 }
 
 /// Sets one queue's gauges: waiting conversations, longest wait, agents by presence, and free and used agent capacity.
-pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u64) {
-    for (priority, depth) in (0u8..).zip(figures.depth) {
+pub fn report_queue(tenant: &str, queue: &str, metrics: &QueueMetrics, now_ms: u64) {
+    for (priority, depth) in (0u8..).zip(metrics.depth) {
         metrics::queue_depth(tenant, queue, priority, u64::from(depth));
     }
-    let age_ms = figures
+    let age_ms = metrics
         .oldest_since_ms
         .map_or(0, |since_ms| now_ms.saturating_sub(since_ms));
     metrics::queue_oldest_wait_seconds(tenant, queue, Duration::from_millis(age_ms));
-    metrics::queue_eligible_free_slots(tenant, queue, u64::from(figures.eligible_free_slots));
-    let agents = &figures.agents;
+    metrics::queue_eligible_free_slots(tenant, queue, u64::from(metrics.eligible_free_slots));
+    let agents = &metrics.agents;
     for (state, count) in [
         ("available", agents.available),
         ("away", agents.away),
@@ -126,12 +126,12 @@ pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u
     ] {
         metrics::queue_agents(tenant, queue, state, u64::from(count));
     }
-    metrics::queue_slots(tenant, queue, "free", u64::from(figures.free_slots));
+    metrics::queue_slots(tenant, queue, "free", u64::from(metrics.free_slots));
     metrics::queue_slots(
         tenant,
         queue,
         "used",
-        u64::from(figures.slots.saturating_sub(figures.free_slots)),
+        u64::from(metrics.slots.saturating_sub(metrics.free_slots)),
     );
 }
 
@@ -142,21 +142,21 @@ pub fn report_kpis(tenant: &str, live: &LiveReport) {
     metrics::tenant_occupancy_ratio(tenant, share(live.all.occupancy()));
     metrics::tenant_occupancy_jain_ratio(tenant, thousandths(live.occupancy_jain_per_mille));
     for queue in &live.queues {
-        let (name, figures) = (queue.name.as_str(), &queue.figures);
+        let (name, metrics) = (queue.name.as_str(), &queue.metrics);
         for (formula, ratio) in [
-            ("abandon_ignored", figures.service_level()),
-            ("answered_only", figures.service_level_answered()),
-            ("abandon_negative", figures.service_level_abandon_negative()),
-            ("abandon_positive", figures.service_level_abandon_positive()),
+            ("abandon_ignored", metrics.service_level()),
+            ("answered_only", metrics.service_level_answered()),
+            ("abandon_negative", metrics.service_level_abandon_negative()),
+            ("abandon_positive", metrics.service_level_abandon_positive()),
         ] {
             metrics::service_level_ratio(tenant, name, formula, share(ratio));
         }
-        metrics::answer_speed_seconds(tenant, name, share(figures.average_speed_of_answer_ms()) / 1_000.0);
-        metrics::abandonment_ratio(tenant, name, share(figures.abandonment()));
-        metrics::estimate_coverage_ratio(tenant, name, "50", share(figures.coverage_p50()));
-        metrics::estimate_coverage_ratio(tenant, name, "90", share(figures.coverage_p90()));
-        metrics::batch_gain(tenant, name, figures.work.batch_gain);
-        metrics::occupancy_ratio(tenant, name, share(figures.occupancy()));
+        metrics::answer_speed_seconds(tenant, name, share(metrics.average_speed_of_answer_ms()) / 1_000.0);
+        metrics::abandonment_ratio(tenant, name, share(metrics.abandonment()));
+        metrics::estimate_coverage_ratio(tenant, name, "50", share(metrics.coverage_p50()));
+        metrics::estimate_coverage_ratio(tenant, name, "90", share(metrics.coverage_p90()));
+        metrics::batch_gain(tenant, name, metrics.work.batch_gain);
+        metrics::occupancy_ratio(tenant, name, share(metrics.occupancy()));
         metrics::occupancy_jain_ratio(tenant, name, thousandths(queue.occupancy_jain_per_mille));
         for priority in 0..=PRIORITY_MAX {
             let class = queue.waiting.iter().find(|(of, _, _)| *of == priority);

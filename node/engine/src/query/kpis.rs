@@ -80,7 +80,7 @@ impl Report {
         let directory = self.directory(replica)?;
         read_consistently(replica, |index, catalog, recent| {
             let mut report = ReportBuilder::new(&self.0, &directory);
-            recent.iter().try_for_each(|(key, figures)| report.add(key, figures))?;
+            recent.iter().try_for_each(|(key, metrics)| report.add(key, metrics))?;
             let is_complete = report.add_stored(replica, index, catalog)?;
             Ok(is_complete.then(|| report.finish()))
         })
@@ -144,7 +144,7 @@ impl Intraday {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<IntradayData>, EngineError> {
         let day = read_consistently(replica, |index, catalog, recent| {
             let mut day = IntradayBuilder::new(self.from_ms, self.until_ms, &self.scope);
-            recent.iter().for_each(|(key, figures)| day.add(key, figures));
+            recent.iter().for_each(|(key, metrics)| day.add(key, metrics));
             Ok(day.add_stored(replica, index, catalog)?.then_some(day))
         })?;
         let longest = self.longest(replica, &day)?;

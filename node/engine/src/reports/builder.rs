@@ -87,8 +87,8 @@ impl<'a> ReportBuilder<'a> {
     }
 
     /// Adds a row, unless the report excludes it.
-    pub(crate) fn add(&mut self, key: &RowKey, figures: &Metrics) -> Result<(), EngineError> {
-        self.add_with(key, || Ok(Cow::Borrowed(figures)))
+    pub(crate) fn add(&mut self, key: &RowKey, metrics: &Metrics) -> Result<(), EngineError> {
+        self.add_with(key, || Ok(Cow::Borrowed(metrics)))
     }
 
     /// Adds the rows that had left the state by log index `index`, at which the catalog was `catalog`. Returns `false`
@@ -106,15 +106,15 @@ impl<'a> ReportBuilder<'a> {
             until_ms: query.until_ms,
             group_of: &|quarter_ms| query.interval_of(quarter_ms),
         };
-        selection.read(source, (index, catalog), &mut |(key, figures)| {
-            self.add_with(&key, || decode::<Metrics>(&figures.0).map(Cow::Owned))
+        selection.read(source, (index, catalog), &mut |(key, metrics)| {
+            self.add_with(&key, || decode::<Metrics>(&metrics.0).map(Cow::Owned))
         })
     }
 
     fn add_with<'m>(
         &mut self,
         key: &RowKey,
-        figures: impl FnOnce() -> Result<Cow<'m, Metrics>, EngineError>,
+        metrics: impl FnOnce() -> Result<Cow<'m, Metrics>, EngineError>,
     ) -> Result<(), EngineError> {
         let (query, directory) = (self.query, self.directory);
         let Some(line) = query.line_of(key) else {
@@ -138,13 +138,13 @@ impl<'a> ReportBuilder<'a> {
             if teams.is_empty() {
                 return Ok(());
             }
-            let figures = figures()?;
+            let metrics = metrics()?;
             for team in teams {
                 let team = query.by.team.then(|| team.clone());
-                sums.entry(LineKey { team, ..line.clone() }).or_default().add(&figures);
+                sums.entry(LineKey { team, ..line.clone() }).or_default().add(&metrics);
             }
         } else {
-            sums.entry(line).or_default().add(&*figures()?);
+            sums.entry(line).or_default().add(&*metrics()?);
         }
         within(
             "the number of report rows for this time range",
@@ -155,19 +155,19 @@ impl<'a> ReportBuilder<'a> {
 
     pub(crate) fn finish(mut self) -> Vec<ReportLine> {
         for (key, retracted) in &self.retracted {
-            let Some(figures) = self.lines.get_mut(key) else {
+            let Some(metrics) = self.lines.get_mut(key) else {
                 continue;
             };
-            figures.subtract(retracted);
-            if *figures == Metrics::default() {
+            metrics.subtract(retracted);
+            if *metrics == Metrics::default() {
                 self.lines.remove(key);
             }
         }
         let directory = self.directory;
-        let line = |(key, figures): (LineKey, Metrics)| ReportLine {
+        let line = |(key, metrics): (LineKey, Metrics)| ReportLine {
             name: directory.name(&key),
             key,
-            figures,
+            metrics,
         };
         self.lines.into_iter().map(line).collect()
     }

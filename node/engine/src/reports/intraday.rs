@@ -86,14 +86,14 @@ impl<'a> IntradayBuilder<'a> {
         self.scope.contains(queue) && (quarter_hour_of(self.from_ms)..self.until_ms).contains(&quarter_hour_of(at_ms))
     }
 
-    pub(crate) fn add(&mut self, key: &RowKey, figures: &Metrics) {
+    pub(crate) fn add(&mut self, key: &RowKey, metrics: &Metrics) {
         if let Subject::Load { queue, .. } = key.subject
             && self.covers(key.quarter_ms, queue)
         {
-            let changes = figures.load.changes.iter();
+            let changes = metrics.load.changes.iter();
             let changes = changes.map(|(second, change)| (key.quarter_ms + u64::from(*second) * 1_000, *change));
             self.changes.entry(queue).or_default().extend(changes);
-            figures.load.longest.iter().for_each(|wait| self.waits.record(*wait));
+            metrics.load.longest.iter().for_each(|wait| self.waits.record(*wait));
         }
     }
 
@@ -110,8 +110,8 @@ impl<'a> IntradayBuilder<'a> {
             until_ms: self.until_ms,
             group_of: &|_| None,
         };
-        selection.read(source, (index, catalog), &mut |(key, figures)| {
-            self.add(&key, &decode::<Metrics>(&figures.0)?);
+        selection.read(source, (index, catalog), &mut |(key, metrics)| {
+            self.add(&key, &decode::<Metrics>(&metrics.0)?);
             Ok(())
         })
     }
@@ -181,10 +181,10 @@ mod tests {
             (1, 120, (0, -1)),
         ];
         for (queue, second, change) in changes {
-            let (queue, mut figures) = (QueueId(queue), Metrics::default());
-            figures.load.change(second, change);
+            let (queue, mut metrics) = (QueueId(queue), Metrics::default());
+            metrics.load.change(second, change);
             let (quarter_ms, subject) = (ms(0), Subject::Load { queue, hour: 0 });
-            day.add(&RowKey { quarter_ms, subject }, &figures);
+            day.add(&RowKey { quarter_ms, subject }, &metrics);
         }
         let presences = [
             (AgentId(1), 0, Presence::Available),

@@ -89,7 +89,7 @@ pub struct ReportLine {
     /// The current name of the line's queue or agent. `None` if the line has neither, or it was deleted.
     pub name: Option<String>,
     /// The metrics, summed over the line's group.
-    pub figures: Metrics,
+    pub metrics: Metrics,
 }
 
 impl ReportQuery {

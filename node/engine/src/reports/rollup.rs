@@ -261,21 +261,21 @@ impl LevelWriter {
         }
     }
 
-    fn add(&mut self, key: &RowKey, figures: &Metrics) -> Result<(), EngineError> {
+    fn add(&mut self, key: &RowKey, metrics: &Metrics) -> Result<(), EngineError> {
         let span_ms = key.quarter_ms - key.quarter_ms % SPANS[self.level];
         if span_ms != self.span_ms {
             self.end_span(BLOCK_BYTES)?;
             self.span_ms = span_ms;
         }
-        self.sums.entry(key.subject.clone()).or_default().add(figures);
+        self.sums.entry(key.subject.clone()).or_default().add(metrics);
         Ok(())
     }
 
     /// Ends the current span, and also the block if it has reached `block_bytes`.
     fn end_span(&mut self, block_bytes: usize) -> Result<(), EngineError> {
         let quarter_ms = self.span_ms;
-        for (subject, figures) in std::mem::take(&mut self.sums) {
-            let (row, bytes) = pack(RowKey { quarter_ms, subject }, &figures);
+        for (subject, metrics) in std::mem::take(&mut self.sums) {
+            let (row, bytes) = pack(RowKey { quarter_ms, subject }, &metrics);
             self.rows.push(row);
             self.bytes += bytes;
         }
@@ -289,9 +289,9 @@ impl LevelWriter {
     }
 }
 
-fn add_to_all(writers: &mut [LevelWriter], (key, figures): &PackedRow) -> Result<(), EngineError> {
-    let figures: Metrics = decode(&figures.0)?;
-    writers.iter_mut().try_for_each(|writer| writer.add(key, &figures))
+fn add_to_all(writers: &mut [LevelWriter], (key, metrics): &PackedRow) -> Result<(), EngineError> {
+    let metrics: Metrics = decode(&metrics.0)?;
+    writers.iter_mut().try_for_each(|writer| writer.add(key, &metrics))
 }
 
 fn finish_all(writers: Vec<LevelWriter>, blocks: &mut Blocks) -> Result<(), EngineError> {

@@ -75,7 +75,7 @@ impl Storage {
     fn write(&mut self, rows: &[(RowKey, Metrics)]) {
         self.index += 1;
         let mut batches = ReportBatches::default();
-        rows.iter().for_each(|(key, figures)| batches.add(key, figures));
+        rows.iter().for_each(|(key, metrics)| batches.add(key, metrics));
         for (key, batch) in batches.finish(TENANT, self.index) {
             self.rows.insert((REPORTS, key), batch);
         }
@@ -146,12 +146,12 @@ fn any_row() -> impl Strategy<Value = (RowKey, Metrics)> {
                 retracted: false,
             },
         };
-        let mut figures = Metrics::default();
-        figures.waits.record(waited_ms);
-        figures.visits.answered_wait_ms = waited_ms;
-        figures.wait_max_ms = waited_ms;
+        let mut metrics = Metrics::default();
+        metrics.waits.record(waited_ms);
+        metrics.visits.answered_wait_ms = waited_ms;
+        metrics.wait_max_ms = waited_ms;
         let quarter_ms = START_MS + quarter * QUARTER_HOUR_MS;
-        (RowKey { quarter_ms, subject }, figures)
+        (RowKey { quarter_ms, subject }, metrics)
     })
 }
 
@@ -203,7 +203,7 @@ fn any_query() -> impl Strategy<Value = ReportQuery> {
 
 fn plain_sum(query: &ReportQuery, directory: &Directory, rows: &[(RowKey, Metrics)]) -> Vec<ReportLine> {
     let mut report = ReportBuilder::new(query, directory);
-    rows.iter().for_each(|(key, figures)| report.add(key, figures).unwrap());
+    rows.iter().for_each(|(key, metrics)| report.add(key, metrics).unwrap());
     report.finish()
 }
 
@@ -238,9 +238,9 @@ proptest! {
 
 fn handled(quarter_ms: Millis, agent: u128) -> (RowKey, Metrics) {
     let (agent, channel) = (AgentId(agent), Arc::new(Channel("chat".to_owned())));
-    let (subject, mut figures) = (Subject::Agent { agent, channel }, Metrics::default());
-    figures.work.handled = 1;
-    (RowKey { quarter_ms, subject }, figures)
+    let (subject, mut metrics) = (Subject::Agent { agent, channel }, Metrics::default());
+    metrics.work.handled = 1;
+    (RowKey { quarter_ms, subject }, metrics)
 }
 
 fn all_time(change: impl FnOnce(&mut ReportQuery)) -> ReportQuery {
@@ -279,7 +279,7 @@ fn an_agent_counts_for_each_team_and_once_in_a_filtered_total() {
     let rows = [1, 2, 3].map(|agent| handled(START_MS, agent));
     let sums = |query: ReportQuery, directory: &Directory| -> Vec<u64> {
         let lines = plain_sum(&query, directory, &rows);
-        lines.iter().map(|line| line.figures.work.handled).collect()
+        lines.iter().map(|line| line.metrics.work.handled).collect()
     };
     assert_eq!(sums(all_time(|query| query.by.team = true), &directory), [1, 2]);
     let limited = all_time(|query| (query.by.team, query.scope) = (true, QueueScope::only([QueueId(9)])));
@@ -340,15 +340,15 @@ fn a_conversation_moves_between_tags_after_it_has_closed() {
             .unwrap();
     }
     let rows = state.tenant(TENANT).unwrap().report();
-    let rows: Vec<_> = rows.map(|(key, figures)| (key.clone(), figures.clone())).collect();
+    let rows: Vec<_> = rows.map(|(key, metrics)| (key.clone(), metrics.clone())).collect();
     let lines = plain_sum(&all_time(|query| query.by.tag = true), &Directory::default(), &rows);
     let lines: Vec<_> = lines
         .iter()
         .map(|line| {
             (
                 line.key.tag.as_deref(),
-                line.figures.visits.arrived,
-                line.figures.work.closed,
+                line.metrics.visits.arrived,
+                line.metrics.work.closed,
             )
         })
         .collect();
@@ -356,7 +356,7 @@ fn a_conversation_moves_between_tags_after_it_has_closed() {
 
     let scope = QueueScope::All;
     let mut day = IntradayBuilder::new(START_MS, START_MS + DAY_MS, &scope);
-    rows.iter().for_each(|(key, figures)| day.add(key, figures));
+    rows.iter().for_each(|(key, metrics)| day.add(key, metrics));
     assert_eq!(day.waits.longest[0].waited_ms, 30_000);
     assert_eq!(day.finish(&[], START_MS + 180_000).all.waiting, [0, 1, 0]);
 }

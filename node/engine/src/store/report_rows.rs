@@ -54,10 +54,10 @@ pub type PackedRow = (RowKey, Blob);
 type Batch = (Vec<PackedRow>, usize);
 
 /// Encodes a row. Also returns its approximate size in bytes.
-pub fn pack(key: RowKey, figures: &Metrics) -> (PackedRow, usize) {
-    let figures = Blob(codec::encode(figures)[..].into());
-    let bytes = codec::encode(&key).len() + figures.0.len() + 3;
-    ((key, figures), bytes)
+pub fn pack(key: RowKey, metrics: &Metrics) -> (PackedRow, usize) {
+    let metrics = Blob(codec::encode(metrics)[..].into());
+    let bytes = codec::encode(&key).len() + metrics.0.len() + 3;
+    ((key, metrics), bytes)
 }
 
 /// Collects the report rows that one log entry writes for one tenant.
@@ -71,17 +71,17 @@ pub struct ReportBatches {
 
 impl ReportBatches {
     /// Adds a row that has left the state.
-    pub fn add(&mut self, key: &RowKey, figures: &Metrics) {
+    pub fn add(&mut self, key: &RowKey, metrics: &Metrics) {
         if matches!(key.subject, Subject::Time { .. }) {
-            self.time.entry(key.quarter_ms).or_default().add(figures);
+            self.time.entry(key.quarter_ms).or_default().add(metrics);
         }
-        self.push(Family::of(&key.subject), key.clone(), figures);
+        self.push(Family::of(&key.subject), key.clone(), metrics);
     }
 
-    fn push(&mut self, family: Family, key: RowKey, figures: &Metrics) {
+    fn push(&mut self, family: Family, key: RowKey, metrics: &Metrics) {
         let day_ms = key.quarter_ms - key.quarter_ms % DAY_MS;
         let batches = self.batches.entry((family, day_ms)).or_default();
-        let (row, bytes) = pack(key, figures);
+        let (row, bytes) = pack(key, metrics);
         match batches.last_mut() {
             Some((rows, size)) if *size < BATCH_BYTES => {
                 rows.push(row);
@@ -93,9 +93,9 @@ impl ReportBatches {
 
     /// Returns the keys and values to write to [`super::tables::REPORTS`] for log entry `index`.
     pub fn finish(mut self, tenant: TenantId, index: u64) -> Vec<(Vec<u8>, Bytes)> {
-        for (quarter_ms, figures) in std::mem::take(&mut self.time) {
+        for (quarter_ms, metrics) in std::mem::take(&mut self.time) {
             let subject = Subject::Time { agent: ALL_AGENTS };
-            self.push(Family::Queues, RowKey { quarter_ms, subject }, &figures);
+            self.push(Family::Queues, RowKey { quarter_ms, subject }, &metrics);
         }
         let mut stored = Vec::new();
         for ((family, day_ms), batches) in self.batches {

@@ -283,7 +283,7 @@ impl RowWriter<'_> {
                     let key = presence_key(tenant, *at_ms, *agent, *agent_seq);
                     self.put(PRESENCES, key, Some(plain(&(*agent, *at_ms, presence))));
                 }
-                Event::ReportClosed { key, figures } => reports.entry(tenant).or_default().add(key, figures),
+                Event::ReportClosed { key, metrics } => reports.entry(tenant).or_default().add(key, metrics),
                 Event::Resource(version) => {
                     let key = resource_key(tenant, &version.resource, version.version);
                     self.put(RESOURCES, key, Some(plain(version)));

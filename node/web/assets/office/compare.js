@@ -2,23 +2,23 @@
 
 import { call, get, names, of, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
-import { button, buttons, figure, list, panel, period, select, sideBySide, stamp, table, when } from "/web/office/look.js";
+import { button, buttons, formatMetric, list, panel, period, select, sideBySide, stamp, table, when } from "/web/office/look.js";
 import { plot } from "/web/office/plot.js";
 import { choicesOf, draft, FIRST } from "/web/office/policy.js";
 import { label, t } from "/web/office/words.js";
 import { make } from "/web/parts.js";
 
-const FIGURES = ["offered", "answered", "abandoned", "service_level", "average_speed_of_answer_ms", "wait_p90_ms", "wait_max_ms"];
+const METRICS = ["offered", "answered", "abandoned", "service_level", "average_speed_of_answer_ms", "wait_p90_ms", "wait_max_ms"];
 const MORE_IS_BETTER = ["answered", "service_level"];
 
 function compared({ recorded, runs: [a, b] }) {
   const sides = (title, pick) => {
     const [was, first, second] = [recorded, a, b].map((run) => pick(run) ?? {});
-    const more = (name) => (figure(name, second[name]) === figure(name, first[name]) ? 0 : second[name] - first[name]);
+    const more = (name) => (formatMetric(name, second[name]) === formatMetric(name, first[name]) ? 0 : second[name] - first[name]);
     const mark = (name) => name !== "offered" && more(name) && (more(name) > 0 === MORE_IS_BETTER.includes(name) ? "better" : "worse");
-    const column = (name, its) => ({ name, text: (row) => figure(row, its[row]) });
-    const change = (name) => (more(name) ? `${more(name) > 0 ? "+" : "−"}${figure(name, Math.abs(more(name)))}` : "");
-    return panel(title, table([{ name: "figure", text: label }, column("recorded", was), column("a", first), column("b", second), { name: "change", text: change, mark }], FIGURES));
+    const column = (name, its) => ({ name, text: (row) => formatMetric(row, its[row]) });
+    const change = (name) => (more(name) ? `${more(name) > 0 ? "+" : "−"}${formatMetric(name, Math.abs(more(name)))}` : "");
+    return panel(title, table([{ name: "metric", text: label }, column("recorded", was), column("a", first), column("b", second), { name: "change", text: change, mark }], METRICS));
   };
   const series = [["A", a], ["B", b], [t("Recorded"), recorded]].map(([title, run]) => ({ title, values: run.waits_ms }));
   const notes = [["A", a], ["B", b]].flatMap(([name, run]) => [...run.notes.slice(0, 5),

@@ -53,8 +53,8 @@ async function show(view) {
   const explain = ({ conversation, queue, started_at_ms, waited_ms }) => {
     const meanwhile = (values) => Math.max(0, ...values.slice(minuteOf(started_at_ms), minuteOf(started_at_ms + waited_ms) + 1));
     turnTo(minuteOf(started_at_ms));
-    const figures = [queues[queue].waiting, queues[queue].serving, available].map(meanwhile);
-    return openConversation(conversation, [t("They waited {}. Meanwhile up to {} waited in this queue and {} were served; in all queues {} agents were available.", lasting(waited_ms), ...figures)]);
+    const metrics = [queues[queue].waiting, queues[queue].serving, available].map(meanwhile);
+    return openConversation(conversation, [t("They waited {}. Meanwhile up to {} waited in this queue and {} were served; in all queues {} agents were available.", lasting(waited_ms), ...metrics)]);
   };
   const waits = table([
     { name: "customer", text: customerName, open: explain },

@@ -1,4 +1,4 @@
-// The voice of the customer: figures, their trend, and the words behind them.
+// The voice of the customer: metrics, their trend, and the words behind them.
 
 import { byName, get, names } from "/web/office/api.js";
 import { openConversation } from "/web/office/conversation.js";
@@ -8,7 +8,7 @@ import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
 
 const BY = ["queue", "channel", "agent", "topic"];
-const FIGURES = ["satisfaction", "ratings", "nps", "nps_answers", "conversion", "orders", "revenue"];
+const METRICS = ["satisfaction", "ratings", "nps", "nps_answers", "conversion", "orders", "revenue"];
 
 const MOODS = {
   all: () => true,
@@ -20,7 +20,7 @@ function csv(rows) {
   // Topics are what customers type, and no formula for a spreadsheet.
   const text = (cell) => `"${cell.replace(/^[=+\-@\t\r\n＝＋－＠]/, "'$&").replaceAll('"', '""')}"`;
   const currencies = [...new Set(rows.flatMap(({ revenue }) => Object.keys(revenue)))];
-  const numbers = FIGURES.filter((name) => name !== "revenue");
+  const numbers = METRICS.filter((name) => name !== "revenue");
   const lines = rows.map((row) => [text(row.name), ...numbers.map((name) => row[name]), ...currencies.map((one) => row.revenue[one])]);
   return [["name", ...numbers, ...currencies], ...lines].map((line) => `${line.join(",")}\r\n`).join("");
 }
@@ -47,14 +47,14 @@ async function show(view) {
   const { step_ms, steps, names: times } = stepsOf(asked);
   const [{ all, lines, trend, comments }, known] = await Promise.all([get("/reports/feedback", { ...asked, by, line, step_ms }), names()]);
   const nameOf = (key) => known[`${by}s`]?.[key] ?? (key || t("(none)"));
-  const rows = Object.entries(lines).map(([key, figures]) => ({ key, name: nameOf(key), ...figures })).sort(byName);
+  const rows = Object.entries(lines).map(([key, metrics]) => ({ key, name: nameOf(key), ...metrics })).sort(byName);
   if (line !== undefined) chooser.append(button(`${nameOf(line)} ×`, () => go({ line: null }), "primary"));
   const over = (name, more) => plot(label(name), times, [{ title: label(name), values: steps.map((step) => trend[step]?.[name]) }], { unit: name, ...more });
-  root.append(tiles(FIGURES, line === undefined ? all : lines[line]),
+  root.append(tiles(METRICS, line === undefined ? all : lines[line]),
     sideBySide(over("satisfaction", { range: [0, 1] }), over("nps", { range: [-100, 100] }), all.orders ? over("orders", { bars: true }) : ""),
     panel("",
       buttons(tabs(t("Lines"), BY.map((one) => [one, label(one)]), by, (one) => go({ by: one, line: null })), button(t("Download CSV"), () => download(`kaiwa-feedback-${by}.csv`, csv(rows)))),
-      table([{ ...plain("name", ({ key }) => go({ line: key })), title: label(by) }, ...FIGURES], rows)),
+      table([{ ...plain("name", ({ key }) => go({ line: key })), title: label(by) }, ...METRICS], rows)),
     wordsPanel(comments, known));
 }
 

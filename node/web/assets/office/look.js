@@ -1,4 +1,4 @@
-// What the office's pages are made of: figures, tables, buttons that wait, windows, a period.
+// What the office's pages are made of: metrics, tables, buttons that wait, windows, a period.
 
 import { inOrder } from "/web/office/api.js";
 import { label, language, t } from "/web/office/words.js";
@@ -16,8 +16,8 @@ export function lasting(ms) {
   return hours ? `${hours}:${two(minutes)}:${seconds}` : `${minutes}:${seconds}`;
 }
 
-/** A figure of the API, as its name says. */
-export function figure(name, value) {
+/** A metric of the API, as its name says. */
+export function formatMetric(name, value) {
   if (value == null) return "–";
   if (name === "revenue") return Object.entries(value).map(([currency, sum]) => sum.toLocaleString(language, { style: "currency", currency })).join(" + ") || "–";
   if (name.endsWith("_ms")) return lasting(value);
@@ -116,11 +116,11 @@ export function select(name, options, value, chosen) {
 export const tabs = (title, options, value, chosen) => make("div", { className: "tabs", role: "group", ariaLabel: title },
   ...options.map(([one, text]) => make("button", { type: "button", ariaPressed: String(one === value), onclick: () => chosen(one) }, text)));
 
-/** Large figures; `show(values)` changes them. */
-export function tiles(figures, values = {}) {
-  const cells = figures.map((name) => make("dd", { "data-figure": name }));
-  const made = make("dl", { className: "tiles" }, ...figures.map((name, at) => make("div", {}, element("dt", "", label(name)), cells[at])));
-  made.show = (now) => figures.forEach((name, at) => put(cells[at], "textContent", figure(name, now[name])));
+/** Large metrics; `show(values)` changes them. */
+export function tiles(metrics, values = {}) {
+  const cells = metrics.map((name) => make("dd", { "data-metric": name }));
+  const made = make("dl", { className: "tiles" }, ...metrics.map((name, at) => make("div", {}, element("dt", "", label(name)), cells[at])));
+  made.show = (now) => metrics.forEach((name, at) => put(cells[at], "textContent", formatMetric(name, now[name])));
   made.show(values);
   return made;
 }
@@ -142,7 +142,7 @@ export function keyed(parent, key, begin) {
   };
 }
 
-/** A table that can be sorted; `show(rows)` changes it. A column is the name of a figure, or { name, text(row)?, open(row)?, mark(row)? }: a cell that
+/** A table that can be sorted; `show(rows)` changes it. A column is the name of a metric, or { name, text(row)?, open(row)?, mark(row)? }: a cell that
  *  opens something is a button, unless it is empty. A column with `isAction` has no visible heading. */
 export function table(given, rows, { key = (row) => row, empty = t("Nothing yet.") } = {}) {
   const columns = given.map((one) => (typeof one === "string" ? { name: one } : one));
@@ -172,11 +172,11 @@ export function table(given, rows, { key = (row) => row, empty = t("Nothing yet.
 function tableRow(columns) {
   let shown;
   const inner = columns.map(({ open }) => (open ? button("", () => open(shown), "link") : make("span")));
-  const cells = columns.map(({ name }, at) => make(at ? "td" : "th", { "data-figure": name }, inner[at]));
+  const cells = columns.map(({ name }, at) => make(at ? "td" : "th", { "data-metric": name }, inner[at]));
   const show = (row) => {
     shown = row;
     columns.forEach(({ name, text, open, mark }, at) => {
-      const said = String(text ? (text(row) ?? "") : figure(name, row[name]));
+      const said = String(text ? (text(row) ?? "") : formatMetric(name, row[name]));
       put(inner[at], "textContent", said);
       put(inner[at], "hidden", !said);
       if (open) put(inner[at], "disabled", said === "–");

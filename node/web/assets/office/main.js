@@ -66,11 +66,11 @@ function sameByCommand(command) {
     make("a", { href: "/openapi.json", target: "_blank" }, t("The description of the API")));
 }
 
-/** From the API's description, which has each formula: of the figures that are on the page, or of all fields. */
+/** From the API's description, which has each formula: of the metrics that are on the page, or of all fields. */
 async function meaning({ title, about, doc, means = [] }) {
   const { schemas } = (await description()).components;
   const all = Object.entries(Object.assign({}, ...means.map((name) => schemas[name].properties))).filter(([, one]) => one.description);
-  const shown = new Set([...main.querySelectorAll("dd[data-figure], .number[data-figure]")].map(({ dataset }) => dataset.figure));
+  const shown = new Set([...main.querySelectorAll("dd[data-metric], .number[data-metric]")].map(({ dataset }) => dataset.metric));
   if (shown.has("service_level")) ["answered", "answered_within", "abandoned_within"].forEach((name) => shown.add(name));
   const here = all.filter(([name]) => shown.has(name));
   popup(title, element("p", "", about),

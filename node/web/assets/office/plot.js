@@ -1,6 +1,6 @@
 // Plots. The marks are SVG that is stretched to fit; their words are text, which stays as large as all other.
 
-import { figure, panel } from "/web/office/look.js";
+import { formatMetric, panel } from "/web/office/look.js";
 import { $ } from "/web/page.js";
 import { element, make } from "/web/parts.js";
 
@@ -14,8 +14,8 @@ function roundUp(most, unit) {
   return [2, 4, 6, 8, 10].map((step) => step * power).find((top) => top >= most);
 }
 
-/** `names`: of the steps. `series`: [{ title, values }], with gaps where there is nothing to tell. `unit`: the name of a figure that is written as these
- *  are. `bars`: stacked. The mouse and the arrow keys show the figures of a step, and so does `point(step)`; `chosen(step)`: it was clicked. */
+/** `names`: of the steps. `series`: [{ title, values }], with gaps where there is nothing to tell. `unit`: the name of a metric that is written as these
+ *  are. `bars`: stacked. The mouse and the arrow keys show the metrics of a step, and so does `point(step)`; `chosen(step)`: it was clicked. */
 export function plot(title, names, series, { unit = "", range, bars = false, dots = !bars, chosen } = {}) {
   const svg = $("picture").content.firstElementChild.cloneNode();
   const path = (kind, d) => {
@@ -43,7 +43,7 @@ export function plot(title, names, series, { unit = "", range, bars = false, dot
   const point = (at) => {
     pointed = at === null ? null : Math.max(0, Math.min(names.length - 1, at));
     cursor.setAttribute("d", at === null ? "" : `M${x(pointed)} 0V${HEIGHT}`);
-    const says = (one) => (at === null ? one.title : `${one.title} ${figure(unit, one.values[pointed])}`);
+    const says = (one) => (at === null ? one.title : `${one.title} ${formatMetric(unit, one.values[pointed])}`);
     legend.replaceChildren(...series.map((one, which) => element("span", `series-${which}`, says(one))), element("strong", "", names[pointed] ?? ""));
   };
   const under = ({ clientX }) => {
@@ -65,7 +65,7 @@ export function plot(title, names, series, { unit = "", range, bars = false, dot
     tick.style.left = `${(100 * x(at)) / WIDTH}%`;
     return [tick];
   });
-  const scale = [top, (top + least) / 2, least].map((value) => element("span", "", figure(unit, value)));
+  const scale = [top, (top + least) / 2, least].map((value) => element("span", "", formatMetric(unit, value)));
   const picture = make("div", { className: "plot", dir: "ltr", tabIndex: 0, role: "img", ariaLabel: title, onkeydown },
     make("div", { className: "scale" }, ...scale), svg, make("div", { className: "ticks" }, ...ticks));
   return Object.assign(panel(title, picture, legend), { point });

@@ -1,4 +1,4 @@
-// Figures of a period: in all, over time, and by queue, agent, channel, team or tag.
+// Metrics of a period: in all, over time, and by queue, agent, channel, team or tag.
 
 import { byName, get, session } from "/web/office/api.js";
 import { button, buttons, dateOf, download, panel, period, plain, quiet, sideBySide, stamp, stepsOf, table, tabs, tiles } from "/web/office/look.js";
@@ -18,7 +18,7 @@ async function overTime(asked) {
   const { rows } = await get("/reports", { ...asked, interval: step_ms > 3600000 ? "day" : "hour", time_zone });
   // Local days are not all equally long, so each row belongs to the nearest step.
   const at = new Map(rows.map((row) => [steps[Math.round((row.interval_ms - asked.from_ms) / step_ms)], row]));
-  const series = (...figures) => figures.map((name) => ({ title: label(name), values: steps.map((step) => at.get(step)?.[name]) }));
+  const series = (...metrics) => metrics.map((name) => ({ title: label(name), values: steps.map((step) => at.get(step)?.[name]) }));
   return sideBySide(
     plot(t("Conversations"), names, series("answered", "abandoned"), { bars: true }),
     plot(t("Service level"), names, series("service_level"), { unit: "service_level", range: [0, 1] }),

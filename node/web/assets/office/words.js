@@ -145,10 +145,10 @@ const ja = {
   "The policy in force": "現在のポリシー",
   "With my changes": "変更後",
   "Compare": "比較する",
-  "Figure": "指標",
+  "Metric": "指標",
   "Change": "変更",
 
-  // ---- figures and states
+  // ---- metrics and states
   "Waiting": "待機中",
   "Longest wait": "最長待ち時間",
   "Waited": "待ち時間",
@@ -552,5 +552,5 @@ export const language = say.code;
 /** Each `{}` is the next of the values. */
 export const t = (english, ...values) => (say[english] ?? english).replaceAll("{}", () => values.shift());
 
-/** A field, a figure or a value of the API, for people. */
+/** A field, a metric or a value of the API, for people. */
 export const label = (name) => t(Object.hasOwn(NAMES, name) ? NAMES[name] : name.replace(/_ms$/, "").replaceAll("_", " ").replace(/^./, (first) => first.toUpperCase()));

@@ -264,11 +264,11 @@ fn start_later(
         channel: who.channel.clone(),
         queue,
     });
-    let put_off = snooze::enter(d, id, schedule)?;
+    let snooze_seq = snooze::enter(d, id, schedule)?;
     if let Some(contact) = who.callback {
         snooze::note_callback(d, id, contact)?;
     }
-    let seq = take_message(d, id, message)?.or(Some(put_off));
+    let seq = take_message(d, id, message)?.or(Some(snooze_seq));
     Ok(Receipt {
         seq,
         ..d.receipt_for(id)

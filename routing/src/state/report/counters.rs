@@ -38,7 +38,7 @@ impl ReportFold<'_> {
                 ..
             }) => {
                 if let Some(row) = row(conversation) {
-                    self.book_work(row, Some(*agent), |figures| figures.work.offers_made += 1);
+                    self.book_work(row, Some(*agent), |metrics| metrics.work.offers_made += 1);
                 }
             }
             Event::OfferEnded {
@@ -48,8 +48,8 @@ impl ReportFold<'_> {
                 ..
             } => {
                 if let Some(row) = row(conversation) {
-                    self.book_work(row, Some(*agent), |figures| {
-                        let work = &mut figures.work;
+                    self.book_work(row, Some(*agent), |metrics| {
+                        let work = &mut metrics.work;
                         *match outcome {
                             OfferOutcome::Accepted => &mut work.offers_accepted,
                             OfferOutcome::Declined { .. } => &mut work.offers_declined,
@@ -77,12 +77,12 @@ impl ReportFold<'_> {
             }
             Event::Relaxed { conversation, .. } => {
                 if let Some(row) = row(conversation) {
-                    self.book_work(row, None, |figures| figures.work.relaxed += 1);
+                    self.book_work(row, None, |metrics| metrics.work.relaxed += 1);
                 }
             }
             Event::RingOpened { conversation, .. } => {
                 if let Some(row) = row(conversation) {
-                    self.book_work(row, None, |figures| figures.work.rings_opened += 1);
+                    self.book_work(row, None, |metrics| metrics.work.rings_opened += 1);
                 }
             }
             Event::Rated {
@@ -93,10 +93,10 @@ impl ReportFold<'_> {
             } => {
                 if let Some(row) = row(conversation) {
                     let rating = *rating;
-                    self.book_work(row, *agent, |figures| {
-                        figures.work.ratings += 1;
-                        figures.work.satisfied += u64::from(rating + 1 >= RATING_MAX);
-                        figures.work.rating_sum += u64::from(rating);
+                    self.book_work(row, *agent, |metrics| {
+                        metrics.work.ratings += 1;
+                        metrics.work.satisfied += u64::from(rating + 1 >= RATING_MAX);
+                        metrics.work.rating_sum += u64::from(rating);
                     });
                 }
             }
@@ -113,23 +113,23 @@ impl ReportFold<'_> {
             levels_asked += u64::from(one.level);
             levels_met += u64::from(one.level.min(has.copied().unwrap_or(0)));
         }
-        self.book_work(row, Some(agent), |figures| {
-            figures.work.assignments += 1;
-            figures.work.levels_asked += levels_asked;
-            figures.work.levels_met += levels_met;
+        self.book_work(row, Some(agent), |metrics| {
+            metrics.work.assignments += 1;
+            metrics.work.levels_asked += levels_asked;
+            metrics.work.levels_met += levels_met;
         });
     }
 
     pub(super) fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
         let (took_ms, answered) = (row.active_ms(self.at_ms), row.has_agent_reply());
         let agent = row.offers.last_agent.filter(|_| answered);
-        self.book_work(row, agent, |figures| {
-            figures.work.closed += 1;
+        self.book_work(row, agent, |metrics| {
+            metrics.work.closed += 1;
             if row.resolved {
-                figures.work.resolved_by_agent += u64::from(answered);
-                figures.work.resolved_without_agent += u64::from(!answered);
-                figures.work.resolution_ms += took_ms;
-                figures.resolutions.record(took_ms);
+                metrics.work.resolved_by_agent += u64::from(answered);
+                metrics.work.resolved_without_agent += u64::from(!answered);
+                metrics.work.resolution_ms += took_ms;
+                metrics.resolutions.record(took_ms);
             }
         });
         if row.resolved {
@@ -139,8 +139,8 @@ impl ReportFold<'_> {
         if outcome == CloseOutcome::SilentAbandoned {
             let (queue, channel) = (row.queue, row.channel.clone());
             let quarter_ms = quarter_hour_of(row.since_ms);
-            self.book(quarter_ms, Subject::Queue { queue, channel }, |figures| {
-                figures.visits.silent_abandoned += 1;
+            self.book(quarter_ms, Subject::Queue { queue, channel }, |metrics| {
+                metrics.visits.silent_abandoned += 1;
             });
         }
     }

@@ -131,8 +131,8 @@ impl ReportFold<'_> {
 
     fn end_leg(&mut self, row: &Conversation, agent: AgentId, leg: &Leg, end: LegEnd) {
         let done = matches!(end, LegEnd::Handled | LegEnd::TransferredCold | LegEnd::TransferredWarm);
-        self.book_work(row, Some(agent), |figures| {
-            let work = &mut figures.work;
+        self.book_work(row, Some(agent), |metrics| {
+            let work = &mut metrics.work;
             work.talk_ms += leg.talk_ms;
             work.hold_ms += leg.hold_ms;
             work.wrap_ms += leg.wrap_ms;
@@ -143,7 +143,7 @@ impl ReportFold<'_> {
             work.requeued += u64::from(end == LegEnd::Requeued);
             work.reassigned += u64::from(end == LegEnd::Reassigned);
             if done {
-                figures.handle_times.record(leg.all_ms());
+                metrics.handle_times.record(leg.all_ms());
             }
         });
         // The leg used the agent's capacity for this long, however it ended.

@@ -39,9 +39,9 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
         fold.tally(None, Some(row));
     }
     let mut events = fold.told;
-    events.extend(report.rows.iter().map(|(key, figures)| Event::ReportClosed {
+    events.extend(report.rows.iter().map(|(key, metrics)| Event::ReportClosed {
         key: key.clone(),
-        figures: figures.clone(),
+        metrics: metrics.clone(),
     }));
     events
 }

@@ -65,9 +65,9 @@ pub(crate) fn count_repeats(d: &mut Draft<'_>, batch: &RepeatBatch) -> Result<Re
         }
         d.emit(Event::RepeatCounted(*id));
     }
-    for (key, figures) in rows {
-        let figures = Arc::new(figures);
-        d.emit(Event::ReportClosed { key, figures });
+    for (key, metrics) in rows {
+        let metrics = Arc::new(metrics);
+        d.emit(Event::ReportClosed { key, metrics });
     }
     d.changes.repeats = Some(RepeatProgress {
         batches: current + 1,

@@ -36,9 +36,9 @@ impl ReportFold<'_> {
         let anew = told.is_none_or(|told| !Arc::ptr_eq(told, why));
         if anew && chosen && why.batch > 1 {
             let gain = u64::from(why.batch_gain);
-            self.book_work(after, None, |figures| {
-                figures.work.batched += 1;
-                figures.work.batch_gain += gain;
+            self.book_work(after, None, |metrics| {
+                metrics.work.batched += 1;
+                metrics.work.batch_gain += gain;
             });
         }
     }

@@ -198,7 +198,7 @@ impl ReportFold<'_> {
                 (RowScope::Customers, &mut waits.customer),
             ] {
                 if let Some(began) = wait.as_mut().and_then(|wait| wait.began.take()) {
-                    self.book_wait(of, row, began.at_ms, |row| row.visits.put_off += 1);
+                    self.book_wait(of, row, began.at_ms, |row| row.visits.snoozed += 1);
                 }
             }
         } else if !row.is_active_in_queue() {
@@ -262,17 +262,17 @@ impl ReportFold<'_> {
                 continue;
             };
             let (waited_ms, reply_ms) = (began.until(row, met_ms), came.until(row, self.at_ms));
-            let answered = |figures: &mut Metrics| {
-                figures.visits.answered += 1;
-                figures.visits.answered_within += u64::from(waited_ms <= target_ms);
-                figures.visits.answered_wait_ms += waited_ms;
-                figures.wait_max_ms = figures.wait_max_ms.max(waited_ms);
-                figures.waits.record(waited_ms);
+            let answered = |metrics: &mut Metrics| {
+                metrics.visits.answered += 1;
+                metrics.visits.answered_within += u64::from(waited_ms <= target_ms);
+                metrics.visits.answered_wait_ms += waited_ms;
+                metrics.wait_max_ms = metrics.wait_max_ms.max(waited_ms);
+                metrics.waits.record(waited_ms);
             };
-            let replied = |figures: &mut Metrics| {
-                figures.work.replied += 1;
-                figures.work.first_reply_ms += reply_ms;
-                figures.first_replies.record(reply_ms);
+            let replied = |metrics: &mut Metrics| {
+                metrics.work.replied += 1;
+                metrics.work.first_reply_ms += reply_ms;
+                metrics.first_replies.record(reply_ms);
             };
             self.book_wait(of, row, began.at_ms, answered);
             if spoken {
@@ -300,10 +300,10 @@ impl ReportFold<'_> {
                 self.book(
                     quarter_hour_of(self.at_ms),
                     Subject::Agent { agent, channel },
-                    |figures| {
-                        answered(figures);
+                    |metrics| {
+                        answered(metrics);
                         if spoken {
-                            replied(figures);
+                            replied(metrics);
                         }
                     },
                 );
@@ -313,10 +313,10 @@ impl ReportFold<'_> {
                 self.book(
                     quarter_hour_of(began.at_ms),
                     Subject::Queue { queue, channel },
-                    |figures| {
-                        figures.visits.estimated += 1;
-                        figures.visits.within_p50 += u64::from(waited_ms <= rounded_estimate(estimate.p50_ms));
-                        figures.visits.within_p90 += u64::from(waited_ms <= rounded_estimate(estimate.p90_ms));
+                    |metrics| {
+                        metrics.visits.estimated += 1;
+                        metrics.visits.within_p50 += u64::from(waited_ms <= rounded_estimate(estimate.p50_ms));
+                        metrics.visits.within_p90 += u64::from(waited_ms <= rounded_estimate(estimate.p90_ms));
                     },
                 );
             }
@@ -350,12 +350,12 @@ impl ReportFold<'_> {
                 continue;
             }
             let waited_ms = before.wait_until_abandoned_ms(began, self.at_ms, closed_since_ms);
-            self.book_wait(of, row, began.at_ms, |figures| {
-                figures.visits.abandoned += 1;
-                figures.visits.abandoned_within += u64::from(waited_ms <= target_ms);
-                figures.visits.short_abandoned += u64::from(short);
-                figures.visits.abandoned_wait_ms += waited_ms;
-                figures.wait_max_ms = figures.wait_max_ms.max(waited_ms);
+            self.book_wait(of, row, began.at_ms, |metrics| {
+                metrics.visits.abandoned += 1;
+                metrics.visits.abandoned_within += u64::from(waited_ms <= target_ms);
+                metrics.visits.short_abandoned += u64::from(short);
+                metrics.visits.abandoned_wait_ms += waited_ms;
+                metrics.wait_max_ms = metrics.wait_max_ms.max(waited_ms);
             });
             if let RowScope::Queue(queue) = of {
                 self.learn_wait(queue, waited_ms, true);

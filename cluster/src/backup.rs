@@ -28,10 +28,11 @@ use crate::config::Config;
 use crate::environment::Environment;
 use crate::error::StartError;
 use crate::identity::{self, Identity};
-use crate::limits::SNAPSHOT_CHUNK_BYTES;
+use crate::limits::{BACKUP_NICE, SNAPSHOT_CHUNK_BYTES};
 use crate::raft::log::vote_bytes;
 use crate::raft::machine::{SnapshotFile, index_of, position_of, read_head, write_head};
 use crate::raft::{SnapshotMeta, StoredMembership, Vote, all_voters};
+use crate::scheduling::yield_to_foreground;
 use crate::shards::Shards;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
@@ -128,7 +129,8 @@ impl Shards {
         };
         let (pieces, stream) = mpsc::channel(4);
         let (rows, format, told) = (self.rows(), self.format(), about.clone());
-        tokio::task::spawn_blocking(move || {
+        let export = move || {
+            yield_to_foreground(BACKUP_NICE);
             let mut give = |piece: Bytes| {
                 pieces
                     .blocking_send(Ok(piece))
@@ -138,7 +140,9 @@ impl Shards {
                 // The receiver may have been dropped.
                 let _ = pieces.blocking_send(Err(error));
             }
-        });
+        };
+        let thread = std::thread::Builder::new().name("backup".to_owned());
+        thread.spawn(export).map_err(|error| no_snapshot(error.to_string()))?;
         Ok((about, stream))
     }
 }

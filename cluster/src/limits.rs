@@ -69,6 +69,8 @@ pub const SNAPSHOT_FREE_BYTES: u64 = 8 << 20;
 /// The scheduling priority (`nice` value) of the thread that builds a snapshot. The priority is low because a snapshot
 /// of a million conversations takes seconds of CPU time.
 pub const SNAPSHOT_NICE: i32 = 10;
+/// The `nice` value of a backup's work. It is moderate, because replaced rows stay in memory until they are exported.
+pub const BACKUP_NICE: i32 = 5;
 /// Number of bytes written to a snapshot file between syncs, so that one large sync does not delay log flushes.
 pub const SNAPSHOT_PACE_BYTES: usize = 2 << 20;
 /// Maximum size of a value in the row store, in bytes. Writing a larger one is a fatal storage error.

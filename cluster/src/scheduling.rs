@@ -1,8 +1,12 @@
 //! Helpers that let other tasks and threads run first.
 
 use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// How long a [`Pacer`] keeps the CPU before it lets other threads run.
+const PACER_SLICE: Duration = Duration::from_micros(200);
 
 /// Lets the tasks that are already runnable run first, without using a timer or a system call.
 ///
@@ -28,10 +32,66 @@ pub(crate) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Makes a long computation give way to other threads.
+///
+/// While all cores are busy, a thread that wakes can wait for milliseconds until another one's time slice ends, and a
+/// message passes through several threads. A lower priority does not shorten that slice. It also suits neither Tokio's
+/// blocking threads, which are reused, nor code that takes the state's lock.
+///
+/// A pacer waits for about as long as its thread works at most, so the work cannot starve on a saturated node.
+#[derive(Debug)]
+pub struct Pacer {
+    next_yield: Instant,
+}
+
+impl Default for Pacer {
+    fn default() -> Self {
+        Self {
+            next_yield: Instant::now() + PACER_SLICE,
+        }
+    }
+}
+
+impl Pacer {
+    /// Lets waiting threads run, if that is due. Call it between small steps, while no lock is held.
+    pub fn pace(&mut self) {
+        self.pace_with(Instant::now(), || {
+            std::thread::yield_now();
+            Instant::now()
+        });
+    }
+
+    /// `give_way` returns the time at which the thread runs again.
+    fn pace_with(&mut self, now: Instant, give_way: impl FnOnce() -> Instant) {
+        if now >= self.next_yield {
+            let resumed = give_way();
+            self.next_yield = resumed + PACER_SLICE.max(resumed - now);
+        }
+    }
+}
+
 /// Lowers the priority of the current thread and the threads that it spawns. An unprivileged process cannot undo this.
-pub(crate) fn yield_to_foreground(nice: i32) {
+pub fn yield_to_foreground(nice: i32) {
     // On Linux, `PRIO_PROCESS` applies to a single thread, and ID 0 means the caller.
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
         tracing::debug!(%error, "failed to lower the thread's priority");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pacer_works_for_a_slice_or_for_as_long_as_it_waited() {
+        let start = Instant::now();
+        let mut pacer = Pacer { next_yield: start };
+        pacer.pace_with(start, || start);
+        assert_eq!(pacer.next_yield, start + PACER_SLICE);
+        pacer.pace_with(start + PACER_SLICE / 2, || panic!("the slice has not ended"));
+
+        let (now, wait) = (start + PACER_SLICE, Duration::from_millis(10));
+        pacer.pace_with(now, || now + wait);
+        assert_eq!(pacer.next_yield, now + 2 * wait);
     }
 }

@@ -1,6 +1,7 @@
 //! Archive objects in a directory or a bucket, each under the name `<tenant>/<object>`.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
@@ -16,8 +17,8 @@ use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use routing::archive::{ArchiveObject, ObjectId};
 use routing::ids::TenantId;
 use runtime::config::ArchiveSettings;
-use runtime::metrics;
-use runtime::object_store::{Timeouts, is_missing, open, open_directory, transfer_time};
+use runtime::object_store::{Timeouts, is_missing, open, open_directory, transfer_time, write_paced};
+use runtime::{Pacer, metrics};
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
@@ -31,9 +32,17 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(300);
 /// The timeout for finding out whether a read failed because the object is truncated.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The number of bytes that are hashed between chances for other threads to run.
+const HASH_STEP_BYTES: usize = 64 << 10;
+
 /// Returns the digest of an object, as the catalog records it.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
-    Sha256::digest(bytes).into()
+    let (mut hash, mut pacer) = (Sha256::new(), Pacer::default());
+    for chunk in bytes.chunks(HASH_STEP_BYTES) {
+        pacer.pace();
+        hash.update(chunk);
+    }
+    hash.finalize().into()
 }
 
 /// Checks that `bytes` are the whole of `object`.
@@ -75,12 +84,18 @@ pub struct StoredObject {
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     is_shared: bool,
+    /// The root of `objects`, if it is a local directory.
+    directory: Option<PathBuf>,
 }
 
 impl Store {
     /// Wraps any object store. `is_shared` tells whether all nodes see the same objects.
     pub fn new(objects: Arc<dyn ObjectStore>, is_shared: bool) -> Self {
-        Self { objects, is_shared }
+        Self {
+            objects,
+            is_shared,
+            directory: None,
+        }
     }
 
     /// Creates an empty store in memory that is not shared, for tests.
@@ -110,7 +125,10 @@ impl Store {
     pub fn directory(dir: &std::path::Path) -> anyhow::Result<Self> {
         let objects = open_directory(dir)?;
         remove_partial_files(dir).with_context(|| dir.display().to_string())?;
-        Ok(Self::new(objects, false))
+        Ok(Self {
+            directory: Some(dir.to_owned()),
+            ..Self::new(objects, false)
+        })
     }
 
     /// Returns whether all nodes see the same objects, as with a bucket.
@@ -160,8 +178,13 @@ impl Store {
     pub async fn put(&self, tenant: TenantId, id: ObjectId, bytes: Bytes) -> Result<(), ArchiveError> {
         let (path, limit) = (Self::path(tenant, id), time_limit(bytes.len() as u64));
         let put = async {
-            let result = self.objects.put(&path, bytes.into()).await;
-            result.map(drop).map_err(|error| ArchiveError::unavailable(id, error))
+            let Some(dir) = self.directory.clone() else {
+                let result = self.objects.put(&path, bytes.into()).await;
+                return result.map(drop).map_err(|error| ArchiveError::unavailable(id, error));
+            };
+            let written = tokio::task::spawn_blocking(move || write_paced(&dir, &path, &bytes)).await;
+            let written = written.unwrap_or_else(|error| Err(io::Error::other(error)));
+            written.map_err(|error| ArchiveError::unavailable(id, error))
         };
         run("put", Some(id), limit, put).await
     }

@@ -43,3 +43,5 @@ pub mod shutdown;
 pub mod template_secrets;
 pub mod traces;
 pub mod workers;
+
+pub use cluster::scheduling::Pacer;

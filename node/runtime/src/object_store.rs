@@ -3,6 +3,7 @@
 mod connector;
 
 use std::fs::{self, File};
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub use crate::config::{S3_SCHEME, S3Options};
 const DEFAULT_REGION: &str = "us-east-1";
 /// The slowest transfer that does not time out.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
+/// The most that [`write_paced`] syncs at once.
+const PACE_BYTES: usize = 1 << 20;
 
 /// The timeouts and the attempt limit for requests to a bucket.
 #[derive(Clone, Copy, Debug)]
@@ -77,8 +80,33 @@ pub fn open_directory(dir: &std::path::Path) -> Result<Arc<dyn ObjectStore>> {
     Ok(Arc::new(store.with_fsync(true)))
 }
 
+/// Writes an object of a [directory](open_directory) atomically and durably. It blocks.
+///
+/// Unlike the store's own `put`, it syncs as it writes, because one large sync stalls a Raft log on the same disk.
+///
+/// # Errors
+/// Fails if the file cannot be written or synced. The object may have been replaced anyway.
+pub fn write_paced(dir: &std::path::Path, object: &Path, bytes: &[u8]) -> io::Result<()> {
+    let path = dir.join(object.to_string());
+    // The store does not list names of this form, which it uses for its own unfinished writes.
+    let partial = dir.join(format!("{object}#{}", rand::random::<u64>()));
+    let parent = path.parent().unwrap_or(dir);
+    create_durably(parent)?;
+    let write = || -> io::Result<()> {
+        let mut file = File::create_new(&partial)?;
+        for chunk in bytes.chunks(PACE_BYTES) {
+            file.write_all(chunk)?;
+            file.sync_data()?;
+        }
+        file.sync_all()?;
+        fs::rename(&partial, &path)
+    };
+    write().inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    File::open(parent)?.sync_all()
+}
+
 /// Creates a directory and syncs its entry. `LocalFileSystem` syncs only the directories that it creates itself.
-fn create_durably(dir: &std::path::Path) -> std::io::Result<()> {
+fn create_durably(dir: &std::path::Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|ancestor| !ancestor.exists()).count();
     fs::create_dir_all(&dir)?;

@@ -6,7 +6,7 @@ use routing::keys::RuleNumber;
 use sha2::{Digest, Sha256};
 
 use crate::document::{ContactDocument, ConversationDocument};
-use crate::text::tokenize;
+use crate::text::joined_tokens;
 
 /// The version of the records, the tokenizer and the engines' schemas. An index of another version is rebuilt.
 pub(crate) const VERSION: u32 = 2;
@@ -218,9 +218,6 @@ impl Record {
 }
 
 fn tokenize_items(items: &[String]) -> Vec<String> {
-    let tokenized = items.iter().map(|item| {
-        let words: Vec<String> = tokenize(item).into_iter().map(|token| token.text).collect();
-        words.join(" ")
-    });
+    let tokenized = items.iter().map(|item| joined_tokens(item));
     tokenized.filter(|item| !item.is_empty()).collect()
 }

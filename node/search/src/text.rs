@@ -7,4 +7,5 @@ mod tokenizer;
 
 pub use self::excerpt::{Excerpt, excerpts};
 pub use self::parser::{Clause, TextQuery};
+pub(crate) use self::tokenizer::joined_tokens;
 pub use self::tokenizer::{Token, tokenize};

@@ -147,6 +147,8 @@ pub(super) struct RestoreArgs {
 }
 
 pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
+    // These commands often run beside a node. The threads that they start inherit the priority.
+    ::cluster::scheduling::yield_to_foreground(::cluster::limits::BACKUP_NICE);
     match command {
         BackupCommand::Create {
             location,
@@ -216,7 +218,7 @@ async fn verify_objects(
     needed: &[TenantObject],
 ) -> anyhow::Result<()> {
     if !needed.is_empty() {
-        let copies = &BackupObjects::new(store.root()?, secret);
+        let copies = &BackupObjects::open(store, secret)?;
         let verify = |object| async move { copies.get(object).await.map(drop) };
         objects::for_each(&format!("shard {shard}: verifying"), needed, verify).await?;
         print_line(&format!("shard {shard}: verified {}", summary(needed)));
@@ -234,7 +236,7 @@ async fn copy_objects(
     if needed.is_empty() {
         return Ok(());
     }
-    let copies = &BackupObjects::new(store.root()?, secret);
+    let copies = &BackupObjects::open(store, secret)?;
     let missing = copies.missing(needed).await?;
     let copy = |object| copy_object(admin, copies, object);
     objects::for_each(&format!("shard {shard}: copying"), &missing, copy).await?;
@@ -268,7 +270,7 @@ async fn prune(location: &str, key: &SecretArg) -> Result<(), CliError> {
         store.delete(file).await?;
     }
     let needed: Vec<TenantObject> = needed.into_values().collect();
-    let deleted = BackupObjects::new(store.root()?, secret).retain(&needed).await?;
+    let deleted = BackupObjects::open(&store, secret)?.retain(&needed).await?;
     print_line(&format!(
         "deleted {} and {}",
         counted(older.len(), "file"),
@@ -587,7 +589,7 @@ async fn restore_objects(
     if needed.is_empty() {
         return Ok(());
     }
-    let copies = &BackupObjects::new(Store::at(location)?.root()?, secret);
+    let copies = &BackupObjects::open(&Store::at(location)?, secret)?;
     let target = &archive::Store::open(&config.archive, &config.node.data_dir)?.for_cluster(cluster.0);
     let restore = |object| restore_object(copies, target, object);
     objects::for_each("restoring the archive", needed, restore).await?;

@@ -8,6 +8,7 @@ use routing::archive::{ObjectId, ObjectKind, partition_of};
 use routing::command::Command;
 use routing::ids::ConversationId;
 use routing::keys::{Keys, Slot};
+use runtime::Pacer;
 use runtime::error::EngineError;
 
 use crate::engine::Engine;
@@ -26,6 +27,7 @@ pub(super) struct SegmentBuilder {
     blocks: BTreeMap<ConversationId, Bytes>,
     bytes: u64,
     rekeyed: Vec<(ConversationId, Slot)>,
+    pacer: Pacer,
 }
 
 /// A segment that is ready to be published.
@@ -49,6 +51,7 @@ impl SegmentBuilder {
     pub(super) fn copy(&mut self, id: ConversationId, block: Bytes) {
         self.bytes += block.len() as u64;
         self.blocks.insert(id, block);
+        self.pacer.pace();
     }
 
     /// Adds everything that is stored about a conversation, unless it is erased.

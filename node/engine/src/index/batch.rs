@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use runtime::Pacer;
 use search::Change;
 
 /// The amount of text after which a batch is written.
@@ -24,6 +25,7 @@ pub(super) struct Batch {
     deadline: Instant,
     /// The number of changes when the current kind of work began.
     turn_start: usize,
+    pacer: Pacer,
 }
 
 impl Batch {
@@ -34,6 +36,7 @@ impl Batch {
             text_bytes: 0,
             deadline: Instant::now() + BUILD_TIME,
             turn_start: 0,
+            pacer: Pacer::default(),
         }
     }
 
@@ -42,6 +45,7 @@ impl Batch {
             self.text_bytes += document.text.iter().map(String::len).sum::<usize>();
         }
         self.changes.push(change);
+        self.pacer.pace();
     }
 
     /// Gives the next kind of work its own time, so that none is starved. Returns whether the previous one was cut short.

@@ -7,6 +7,7 @@ use protocol::access::last_assignee;
 use protocol::limits::SEARCH_EXCERPTS_MAX;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, CustomerId};
+use runtime::Pacer;
 use runtime::error::EngineError;
 use runtime::limits::PAGE_TEXT_BYTES;
 use search::TextQuery;
@@ -25,7 +26,9 @@ pub(super) fn load<I, T: Paged>(
     mut load_one: impl FnMut(&I) -> Result<Option<T>, EngineError>,
 ) -> Result<(Vec<T>, usize), EngineError> {
     let (mut found, mut bytes, mut used) = (Vec::new(), 0, 0);
+    let mut pacer = Pacer::default();
     for id in ids {
+        pacer.pace();
         used += 1;
         if let Some(one) = load_one(id)? {
             bytes += one.text_bytes();

@@ -21,9 +21,10 @@ use super::tracker::{Prepared, Progress, Step, Tracker};
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between steps while there is more to do.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
-/// After a flush for queries, the next one waits for this multiple of its duration, within the bounds below.
+/// After a flush for queries, the next one waits for this multiple of its duration, within the bounds below. Even a
+/// flush of one document creates a segment, which must later be merged and synced.
 const FLUSH_PAUSE_FACTOR: u32 = 3;
-const FLUSH_PAUSE_MIN: Duration = Duration::from_millis(100);
+const FLUSH_PAUSE_MIN: Duration = Duration::from_millis(250);
 const FLUSH_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How often the position is written while no document changes.
 const POSITION_INTERVAL: Duration = Duration::from_secs(60);

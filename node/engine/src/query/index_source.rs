@@ -12,7 +12,7 @@ use super::conversations::Entries;
 use super::customers::Profile;
 use super::page::is_full;
 use super::replica::{Replica, internal};
-use crate::store::tables::{CLOSED, FEED, FeedData, FeedRow, feed_key, read_plain};
+use crate::store::tables::{CLOSED, FeedData, FeedRow, read_plain};
 
 /// A feed event as it is stored, without the data that it refers to.
 pub(crate) struct StoredEvent {
@@ -26,12 +26,8 @@ pub(crate) struct StoredEvent {
 impl Replica<'_> {
     /// Returns up to `limit` feed events with numbers in `(after, last]`.
     pub(crate) fn stored_events(&self, after: u64, last: u64, limit: usize) -> Result<Vec<StoredEvent>, EngineError> {
-        if after >= last {
-            return Ok(Vec::new());
-        }
-        let [from, until] = [after, last].map(|number| feed_key(self.tenant, number + 1));
         let mut events = Vec::new();
-        for (key, row) in self.scan(FEED, &from, &until, limit)? {
+        for (key, row) in self.feed_rows(after, last, limit)? {
             let (at_ms, item, data): FeedRow = read_plain(&row).map_err(internal)?;
             let contact = match data {
                 Some(FeedData::Contact(number, ..)) => Some(number),

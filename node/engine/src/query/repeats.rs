@@ -9,9 +9,7 @@ use routing::repeats::{self, Mark, MarkId, Resolution};
 use runtime::error::EngineError;
 
 use super::replica::{Replica, internal};
-use crate::store::tables::{
-    CUSTOMERS, FEED, FeedData, FeedRow, MARKS, fact_key, feed_key, mark_id, mark_key, read_plain,
-};
+use crate::store::tables::{CUSTOMERS, FeedData, FeedRow, MARKS, fact_key, mark_id, mark_key, read_plain};
 
 /// The number of feed items that are read at a time.
 const FEED_PAGE: usize = 2_000;
@@ -44,8 +42,7 @@ impl Replica<'_> {
             if !has_more || periods.len() >= CUSTOMERS_MAX {
                 break;
             }
-            let [from, until] = [checked, last].map(|number| feed_key(self.tenant, number + 1));
-            let rows = self.scan(FEED, &from, &until, FEED_PAGE)?;
+            let rows = self.feed_rows(checked, last, FEED_PAGE)?;
             for (key, row) in &rows {
                 checked = key.last_chunk().copied().map_or(checked, u64::from_be_bytes);
                 let (at_ms, _, data): FeedRow = read_plain(row).map_err(internal)?;

@@ -18,7 +18,7 @@ use super::customers::CustomerRows;
 use super::{AnyQuery, Query};
 use crate::store::block::ArchivedConversation;
 use crate::store::state_machine::SharedState;
-use crate::store::tables::Decryptor;
+use crate::store::tables::{Decryptor, FEED, feed_key};
 
 /// One tenant's state, stored rows and archive on this node. Get one from a `LocalReader`.
 ///
@@ -112,6 +112,21 @@ impl<'a> Replica<'a> {
         limit: usize,
     ) -> Result<Vec<(Vec<u8>, Bytes)>, EngineError> {
         self.rows.scan(self.shard, table, from, until, limit).map_err(internal)
+    }
+
+    /// Returns up to `limit` of the first feed rows with numbers in `(after, last]`. Only an empty page is the last.
+    pub(super) fn feed_rows(&self, after: u64, last: u64, limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, EngineError> {
+        let scan = |end: u64| {
+            let [from, until] = [after, end].map(|number| feed_key(self.tenant, number.saturating_add(1)));
+            self.scan(FEED, &from, &until, limit)
+        };
+        // A scan copies `limit` rows from sled and from each queued batch, and blocks `apply` while it reads the newest
+        // batch. Feed numbers are consecutive, so a narrow range avoids that, unless the rows have expired.
+        let end = last.min(after.saturating_add(limit as u64));
+        match scan(end)? {
+            rows if rows.is_empty() && end < last => scan(last),
+            rows => Ok(rows),
+        }
     }
 
     /// Reads a stored row and decrypts it with its conversation's key. Returns `None` if the row is missing or erased.

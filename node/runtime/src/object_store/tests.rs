@@ -91,3 +91,14 @@ async fn only_a_missing_key_is_a_missing_object() {
     assert!(is_missing(&store.get(&Path::from("a")).await.unwrap_err()));
     assert!(!is_missing(&store.get(&Path::from("b")).await.unwrap_err()));
 }
+
+#[tokio::test]
+async fn paced_write_replaces_an_object_and_leaves_no_other_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, path) = (open_directory(dir.path()).unwrap(), Path::from("tenant/object"));
+    for content in [vec![1; 2 * PACE_BYTES + 1], vec![2; 3]] {
+        write_paced(dir.path(), &path, &content).unwrap();
+        assert!(store.get(&path).await.unwrap().bytes().await.unwrap() == content);
+    }
+    assert_eq!(fs::read_dir(dir.path().join("tenant")).unwrap().count(), 1);
+}

@@ -1,7 +1,7 @@
 //! A tantivy directory whose commits do not wait for the disk.
 //!
 //! tantivy makes changes searchable only by committing, and its own directory syncs more than ten times per commit.
-//! This one writes files without syncing and keeps `meta.json` in memory. A checkpoint syncs the files that still exist
+//! This one writes small files without syncing and keeps `meta.json` in memory. A checkpoint syncs the files that still exist
 //! and then writes `meta.json`. The previous checkpoint's files are kept until then, so the disk always holds a
 //! complete commit.
 
@@ -23,6 +23,9 @@ pub(super) const META_FILE: &str = "meta.json";
 
 /// tantivy's list of the files that it may delete. It is built from the directory's contents and never stored.
 const MANAGED_FILE: &str = ".managed.json";
+
+/// A large file is synced in steps of this size. Syncing a whole merged segment at once would stall the Raft log.
+const PACE_BYTES: usize = 2 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct CheckpointedDirectory {
@@ -205,6 +208,7 @@ impl Directory for CheckpointedDirectory {
             file,
             path: path.to_owned(),
             state: Arc::clone(&self.state),
+            unsynced: 0,
         })))
     }
 
@@ -238,11 +242,18 @@ struct UnsyncedFile {
     file: File,
     path: PathBuf,
     state: Arc<Mutex<State>>,
+    unsynced: usize,
 }
 
 impl Write for UnsyncedFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        self.file.write(data)
+        if self.unsynced == PACE_BYTES {
+            self.file.sync_data()?;
+            self.unsynced = 0;
+        }
+        let written = self.file.write(&data[..data.len().min(PACE_BYTES - self.unsynced)])?;
+        self.unsynced += written;
+        Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

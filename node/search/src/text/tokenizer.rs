@@ -51,6 +51,8 @@ pub fn tokenize(text: &str) -> Vec<Token> {
         }
         if end - start == 1 {
             builder.push(base.to_ascii_lowercase(), start..end);
+        } else if end - start == base.len_utf8() && is_plain_han_or_kana(base) {
+            builder.push(base, start..end);
         } else {
             for folded in fold(&text[start..end]).chars() {
                 builder.push(folded, start..end);
@@ -58,6 +60,35 @@ pub fn tokenize(text: &str) -> Vec<Token> {
         }
     }
     with_breaks(text, builder.tokens)
+}
+
+/// Returns the tokens of `text`, separated by spaces.
+pub(crate) fn joined_tokens(text: &str) -> String {
+    let mut joined = String::with_capacity(text.len());
+    let mut add = |token: &str| {
+        if !joined.is_empty() {
+            joined.push(' ');
+        }
+        joined.push_str(token);
+    };
+    if text.is_ascii() {
+        // Every message is indexed at least once, and this avoids an allocation for each word.
+        let words = text.split(|character: char| !character.is_ascii_alphanumeric());
+        for word in words.filter(|word| !word.is_empty()) {
+            add(&word[..word.len().min(TOKEN_MAX_BYTES)]);
+        }
+        joined.make_ascii_lowercase();
+    } else {
+        for token in tokenize(text) {
+            add(&token.text);
+        }
+    }
+    joined
+}
+
+/// Returns whether the character is one of the common Han and kana characters, which [`fold`] leaves unchanged.
+fn is_plain_han_or_kana(character: char) -> bool {
+    matches!(character, '\u{3041}'..='\u{3096}' | '\u{30a1}'..='\u{30fc}' | '\u{4e00}'..='\u{9fff}')
 }
 
 fn with_breaks(text: &str, tokens: Vec<Token>) -> Vec<Token> {
@@ -225,6 +256,20 @@ mod tests {
         ] {
             let words: Vec<_> = tokenize(text).into_iter().map(|token| token.text).collect();
             assert_eq!(words.join(" "), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn shortcuts_agree_with_the_general_rules() {
+        for character in ('\u{3000}'..='\u{9fff}').filter(|character| is_plain_han_or_kana(*character)) {
+            let text = character.to_string();
+            assert_eq!(fold(&text), text);
+        }
+        let all_ascii: String = ('\0'..='\x7f').collect();
+        let long_word = "Ab1".repeat(TOKEN_MAX_BYTES);
+        for text in [all_ascii.as_str(), long_word.as_str(), "", " ?", "東京、都 Café"] {
+            let words: Vec<_> = tokenize(text).into_iter().map(|token| token.text).collect();
+            assert_eq!(joined_tokens(text), words.join(" "), "{text}");
         }
     }
 

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
@@ -20,10 +21,11 @@ use routing::archive::ArchiveObject;
 use routing::command::FORMAT;
 use routing::ids::TenantId;
 use routing::state::State;
-use runtime::object_store::is_missing;
+use runtime::object_store::{is_missing, write_paced};
 
 use super::encryption;
 use super::progress::Progress;
+use super::store::Store;
 
 const PLAIN_DIRECTORY: &str = "archive";
 /// The number of objects that are in transit, and so in memory, at once.
@@ -69,12 +71,22 @@ pub(super) async fn for_each<'a, E, F: Future<Output = Result<(), E>>>(
 /// The archive objects in a backup location, as seen with one backup key.
 pub(super) struct BackupObjects {
     root: Arc<dyn ObjectStore>,
+    /// The path of `root`, if it is a local directory.
+    local_root: Option<PathBuf>,
     secret: Option<String>,
     directory: String,
 }
 
 impl BackupObjects {
-    pub(super) fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
+    pub(super) fn open(store: &Store, secret: Option<&str>) -> Result<Self> {
+        let mut objects = Self::new(store.root()?, secret);
+        if let Store::Directory(dir) = store {
+            objects.local_root = Some(dir.clone());
+        }
+        Ok(objects)
+    }
+
+    fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
         let directory = match secret {
             None => PLAIN_DIRECTORY.to_owned(),
             Some(secret) => {
@@ -85,6 +97,7 @@ impl BackupObjects {
         let secret = secret.map(str::to_owned);
         Self {
             root,
+            local_root: None,
             secret,
             directory,
         }
@@ -122,6 +135,10 @@ impl BackupObjects {
             Ok(writer.finish()?)
         });
         let (path, stored) = (Self::path(&self.directory, object), stored.await??);
+        if let Some(dir) = self.local_root.clone() {
+            let write = move || write_paced(&dir, &path, &stored).with_context(|| path.to_string());
+            return tokio::task::spawn_blocking(write).await?;
+        }
         let put = self.root.put(&path, stored.into()).await;
         put.map(drop).with_context(|| path.to_string())
     }

@@ -14,12 +14,13 @@ use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
 use parking_lot::Mutex;
+use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::real_nodes::{Nodes, TENANT, TIMEOUT};
+use super::real_nodes::{NO_BACKTRACES, Nodes, TENANT, TIMEOUT, token};
 
 const TENANT_FILE: &str = r#"
 [tenant]
@@ -44,6 +45,12 @@ name = "echo"
 queues = ["front"]
 attributes = { bot = true }
 channels = { sms = { concurrent_max = 50 } }
+
+[[agent]]
+name = "boss"
+queues = []
+role = "supervisor"
+channels = { web_chat = { concurrent_max = 1 } }
 
 [[secret]]
 name = "bot"
@@ -118,10 +125,16 @@ fn texts(customer: &str, numbers: Range<u32>) -> Vec<String> {
     numbers.map(|number| format!("{customer}-{number}")).collect()
 }
 
+async fn term(nodes: &Nodes, node: u64) -> u64 {
+    nodes.cluster.status(node).await.unwrap().replica(1).unwrap().term
+}
+
 struct World {
     nodes: Nodes,
     /// The IDs of the nodes that are still running.
     alive: Vec<u64>,
+    /// The shard's term at the start, if the provider cannot deduplicate. A later term may have interrupted a send.
+    stable_term: Option<u64>,
     peer: SharedPeer,
     server: JoinHandle<()>,
 }
@@ -143,11 +156,13 @@ impl World {
         let file = TENANT_FILE
             .replace("$PEER", &url)
             .replace("$IDEMPOTENT", &is_idempotent.to_string());
-        let nodes = Nodes::with_tenant(3, &file).await;
+        let nodes = Nodes::with_tenant_in(3, &file, &[NO_BACKTRACES]).await;
         let alive = nodes.cluster.ids();
+        let stable_term = (!is_idempotent).then_some(term(&nodes, alive[0]).await);
         Self {
             nodes,
             alive,
+            stable_term,
             peer,
             server,
         }
@@ -178,11 +193,33 @@ impl World {
         self.peer.lock().replies.get(customer).cloned().unwrap_or_default()
     }
 
+    /// Returns the number of replies that the transcript shows as undelivered because a failover interrupted them.
+    async fn interrupted(&self, customer: &str) -> usize {
+        let Some(stable_term) = self.stable_term else { return 0 };
+        let conversation = self.peer.lock().conversations.get(customer).cloned();
+        let Some(conversation) = conversation else { return 0 };
+        if term(&self.nodes, self.alive[0]).await == stable_term {
+            return 0;
+        }
+        let path = format!("conversations/{conversation}/entries");
+        let boss = token("k", Role::Supervisor, "boss");
+        let (_, page) = self.nodes.call(Method::GET, &path, &boss, None).await;
+        let entries = page["entries"].as_array().into_iter().flatten();
+        let reasons = entries.filter_map(|entry| entry["content"]["why"].as_str());
+        reasons.filter(|why| why.starts_with("it may have been sent")).count()
+    }
+
     /// Waits for `count` replies, and asserts that they echo the customer's messages once each and in order.
+    ///
+    /// A busy machine can cause an election at any time. A reply that was being sent to a provider that cannot
+    /// deduplicate is then not sent again, so it may be missing if the transcript reports it as undelivered.
     async fn assert_echoed(&self, customer: &str, count: u32) {
-        self.wait(customer, async || self.replies(customer).len() >= count as usize)
-            .await;
-        assert_eq!(self.replies(customer), texts(customer, 0..count));
+        let expected = texts(customer, 0..count);
+        let is_complete = async || self.interrupted(customer).await + self.replies(customer).len() >= expected.len();
+        self.wait(customer, is_complete).await;
+        let replies = self.replies(customer);
+        let in_order = Vec::from_iter(expected.into_iter().filter(|text| replies.contains(text)));
+        assert_eq!(replies, in_order);
     }
 
     async fn set_failpoint(&self, name: &str, actions: &str) {
@@ -336,13 +373,17 @@ async fn skipped_llm_calls_are_counted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_bot_is_signed_out() {
     let world = World::start(false).await;
-    let has_presence = async |expected: &str| {
+    let agents_with = async |presence: &str| {
         let page = world.nodes.admin(Method::GET, "agents", None).await;
-        page["agents"][0]["presence"] == expected
+        let agents = page["agents"].as_array().unwrap().iter();
+        agents.filter(|agent| agent["presence"] == presence).count()
     };
     world
-        .wait("the sign-in", async || has_presence("available").await)
+        .wait("the sign-in", async || agents_with("available").await == 1)
         .await;
     world.nodes.admin(Method::DELETE, "resources/bot/echo", None).await;
-    world.wait("the sign-out", async || has_presence("offline").await).await;
+    // The supervisor never signs in.
+    world
+        .wait("the sign-out", async || agents_with("offline").await == 2)
+        .await;
 }

@@ -11,7 +11,7 @@ use routing::ids::ConversationId;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::real_nodes::{Nodes, TIMEOUT, token};
+use super::real_nodes::{NO_BACKTRACES, Nodes, TIMEOUT, token};
 
 const POLICY: &str = r#"
 [tenant]
@@ -48,7 +48,7 @@ struct World {
 
 impl World {
     async fn start(nodes: u64) -> Self {
-        let nodes = Nodes::with_tenant(nodes, POLICY).await;
+        let nodes = Nodes::with_tenant_in(nodes, POLICY, &[NO_BACKTRACES]).await;
         Self { nodes, clients: 0 }
     }
 

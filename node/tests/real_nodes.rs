@@ -21,6 +21,10 @@ pub(crate) const SECRET: &str = "a secret for tests only, of more than 32 bytes"
 /// The timeout for operations that normally finish quickly. It is generous to tolerate a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The environment variable for nodes that are made to panic. A debug build takes seconds to symbolize its first
+/// backtrace, which blocks the runtime and causes an election.
+pub(crate) const NO_BACKTRACES: (&str, &str) = ("RUST_BACKTRACE", "0");
+
 /// A tenant file with one key, one queue and a supervisor.
 pub(crate) const PLAIN: &str = r#"
 [tenant]

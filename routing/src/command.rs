@@ -330,7 +330,7 @@ pub enum Command {
         resolved: Option<bool>,
     },
     /// Reopens a recently closed conversation, within the time limit that its queue sets. The conversation is queued
-    /// again and briefly reserved for its last agent.
+    /// again and briefly reserved for its last agent. If staff reopen it, it is served even while the customer is away.
     Reopen {
         /// The closed conversation to reopen.
         conversation: ConversationId,

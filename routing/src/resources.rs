@@ -13,6 +13,9 @@ use crate::payload::Principal;
 /// The resource kind that defines a hosted bot. The cluster runs the bot as the agent with the same name.
 pub const BOT_KIND: &str = "bot";
 
+/// The resource kind that defines a tag.
+pub const TAG_KIND: &str = "tag";
+
 /// Identifies a configuration resource within a tenant by its kind and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ResourceId {

@@ -298,8 +298,7 @@ impl Suites<'_> {
             page("login").needs(&[Npm("oidc-provider@9.16.1")]),
             page("notify").needs(&[Npm("web-push-testing@1.2.2")]),
         ];
-        let others =
-            "administrator tasks widget drafts visit company bots practice languages surveys joined transcript quotes";
+        let others = "administrator tasks widget drafts visit company bots practice languages surveys joined transcript quotes dates";
         checks.extend(others.split(' ').map(page));
         let playwright = [Npm("playwright-core@1.64.1")];
         checks.push(page("two-tabs").needs(&playwright).load(Load::Exclusive));

@@ -31,17 +31,22 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub struct ConversationMatch {
     /// The matching conversation.
     pub conversation: Conversation,
-    /// Excerpts of the matching transcript entries. Empty if only attributes or tags match.
-    pub excerpts: Vec<EntryMatch>,
+    /// Excerpts of up to three matching transcript entries, and then of up to three matching fields, such as tags.
+    pub excerpts: Vec<SearchExcerpt>,
 }
 
-/// An excerpt of a transcript entry that matches a search.
+/// An excerpt of a transcript entry or a field that matches a search.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct EntryMatch {
-    /// The position of the entry in the transcript.
-    pub seq: Seq,
-    /// The time at which the entry was created, in Unix milliseconds.
-    pub at_ms: Millis,
+pub struct SearchExcerpt {
+    /// The position of the entry in the transcript. Absent for a field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seq: Option<Seq>,
+    /// The time at which the entry was created, in Unix milliseconds. Absent for a field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at_ms: Option<Millis>,
+    /// The field that matches: `tags`, `attributes.NAME`, `customer` or `external_participants`. Absent for an entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
     /// The matching text with its surrounding context.
     pub text: String,
     /// The matches in `text`, in order.
@@ -70,12 +75,13 @@ pub struct SearchPage {
     pub incomplete: bool,
 }
 
-impl From<Excerpt> for EntryMatch {
+impl From<Excerpt> for SearchExcerpt {
     fn from(excerpt: Excerpt) -> Self {
         let highlights = excerpt.highlights.into_iter();
         Self {
             seq: excerpt.seq,
             at_ms: excerpt.at_ms,
+            field: excerpt.field,
             text: excerpt.text,
             highlights: highlights.map(|(start, end)| Highlight { start, end }).collect(),
         }

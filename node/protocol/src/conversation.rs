@@ -662,8 +662,7 @@ pub struct EntryPage {
 pub struct ConversationPage {
     /// The conversations on this page.
     pub conversations: Vec<Conversation>,
-    /// The value to pass as `cursor` to fetch the next page. Absent on the last page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
     /// The number of matching conversations on all pages. Absent from a customer's list and a contact's history.
     #[serde(default, skip_serializing_if = "Option::is_none")]

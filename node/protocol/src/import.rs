@@ -61,7 +61,7 @@ pub struct ImportConversation {
     /// The disposition code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disposition: Option<String>,
-    /// The conversation's tags.
+    /// The conversation's tags. They need not be defined, but must be valid names without commas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
     /// The conversation's attributes, such as `subject` or an order number.

@@ -30,7 +30,7 @@ pub const JSON_WHOLE_MAX: u64 = 1 << 53;
 pub const PAGE_MAX: usize = 500;
 /// The maximum number of conversations on one page of search results.
 pub const SEARCH_PAGE_MAX: usize = 50;
-/// The maximum number of excerpts that a search returns per conversation.
+/// The maximum number of excerpts that a search returns from a conversation's transcript, and from its fields.
 pub const SEARCH_EXCERPTS_MAX: usize = 3;
 /// The maximum length of a search query, in characters.
 pub const SEARCH_TEXT_MAX_CHARS: usize = 200;

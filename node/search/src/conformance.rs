@@ -43,6 +43,7 @@ macro_rules! conformance_tests {
 
 conformance_tests!(
     finds_what_people_type,
+    finds_other_spellings,
     ranks_by_title_order_and_word_form,
     filters_match_exact_values,
     cursors_survive_changes,
@@ -102,6 +103,45 @@ async fn finds_what_people_type(mut fixture: Fixture) {
         ("ขอบคุณ", &[10]),
         ("???", &[]),
         (" ", &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10]),
+    ];
+    for &(text, expected) in cases {
+        assert_eq!(fixture.find(text).await, expected, "{text}");
+    }
+}
+
+async fn finds_other_spellings(mut fixture: Fixture) {
+    let messages = [
+        "Call 090-1234-5678 about ORD-12345",
+        "Call 09012345678 about ORD12345",
+        "電話は０９０ー１２３４ー５６７８です",
+        "090-1234-56789, ORD-123456, 100-10",
+        "サーバー障害です",
+        "サーバ障害です",
+        "メインキーとビール",
+        "キャンセルしたビル",
+    ];
+    let documents = (1..).zip(messages).map(|(number, text)| conversation(number, &[text]));
+    fixture.put(documents).await;
+    let cases: &[(&str, &[u64])] = &[
+        ("09012345678", &[1, 2, 3]),
+        ("090-1234-5678", &[1, 2, 3]),
+        ("090-12345678", &[1, 2, 3]),
+        ("0901234*", &[1, 2, 3, 4]),
+        ("090-1234*", &[1, 2, 3, 4]),
+        ("5678", &[1, 3]),
+        ("9012345678", &[]),
+        ("10010", &[]),
+        ("ORD12345", &[1, 2]),
+        ("ORD-12345", &[1, 2]),
+        ("\"ORD-12345\"", &[1]),
+        ("\"5678 about\"", &[1]),
+        ("サーバ", &[5, 6]),
+        ("サーバー", &[5, 6]),
+        ("サーバ障害", &[5, 6]),
+        ("サーバー障害", &[5, 6]),
+        ("\"サーバー\"", &[5]),
+        ("キー", &[7]),
+        ("ビル", &[8]),
     ];
     for &(text, expected) in cases {
         assert_eq!(fixture.find(text).await, expected, "{text}");

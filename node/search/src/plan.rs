@@ -134,6 +134,16 @@ impl Condition {
                 ([prefix], true) => Self::Prefix(field, prefix.clone()),
                 ([first @ .., prefix], true) => Self::PhrasePrefix(field, first.to_vec(), prefix.clone()),
             },
+            Clause::Spellings(all) => {
+                // `サーバ` already finds `サーバー`.
+                let is_needed = |spelling: &&Clause| {
+                    let tokens = spelling.tokens();
+                    let mut others = all.iter().map(Clause::tokens);
+                    !others.any(|other| other.len() < tokens.len() && tokens.starts_with(other))
+                };
+                let needed = all.iter().filter(is_needed);
+                Self::Or(needed.map(|spelling| Self::clause(field, spelling)).collect())
+            }
         }
     }
 }
@@ -205,7 +215,8 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn new(kind: Kind, query: &Query) -> Result<Self, SearchError> {
         let clauses = query.text.clauses();
-        if clauses.iter().map(|clause| clause.tokens().len()).sum::<usize>() > TOKENS_MAX {
+        let size = |clause: &Clause| clause.tokens().len().max(clause.spellings().len());
+        if clauses.iter().map(size).sum::<usize>() > TOKENS_MAX {
             return Err(SearchError::TooBroad);
         }
         let mut conditions = vec![Condition::keyword(Keyword::Kind(kind))];
@@ -272,7 +283,7 @@ fn boosts(text: &TextQuery) -> Vec<(Condition, u64)> {
     let mut boosts = Vec::new();
     for clause in text.clauses() {
         boosts.push((Condition::clause(TextField::Title, clause), TITLE_POINTS));
-        if let Clause::Word { word, .. } = clause {
+        if let Some(Clause::Word { word, .. }) = clause.spellings().first() {
             boosts.push((Condition::Words(TextField::Text, vec![word.clone()]), EXACT_POINTS));
         }
     }

@@ -1,15 +1,17 @@
 //! Documents in the form that both engines index.
 
+use std::collections::BTreeSet;
+
 use routing::event::Phase;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId};
 use routing::keys::RuleNumber;
 use sha2::{Digest, Sha256};
 
 use crate::document::{ContactDocument, ConversationDocument};
-use crate::text::joined_tokens;
+use crate::text::{joined_codes, joined_tokens, may_have_codes, tokenize};
 
 /// The version of the records, the tokenizer and the engines' schemas. An index of another version is rebuilt.
-pub(crate) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 3;
 
 /// The largest number in a column. OpenSearch's integers are signed.
 pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;
@@ -217,7 +219,12 @@ impl Record {
     }
 }
 
+/// Tokenizes each item, and appends each distinct joined code as an item of its own, so that no phrase spans it.
 fn tokenize_items(items: &[String]) -> Vec<String> {
+    let mut codes = BTreeSet::new();
+    for item in items.iter().filter(|item| may_have_codes(item)) {
+        codes.extend(joined_codes(item, &tokenize(item)).into_iter().map(|code| code.text));
+    }
     let tokenized = items.iter().map(|item| joined_tokens(item));
-    tokenized.filter(|item| !item.is_empty()).collect()
+    tokenized.filter(|item| !item.is_empty()).chain(codes).collect()
 }

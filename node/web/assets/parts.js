@@ -20,11 +20,11 @@ export function clock(atMs, language = []) {
   return new Date(atMs).toLocaleTimeString(language, { hour: "2-digit", minute: "2-digit" });
 }
 
-/** A time, with its day unless that is today. */
 export function moment(atMs, language = []) {
   const at = new Date(atMs);
   if (at.toDateString() === new Date().toDateString()) return clock(atMs, language);
-  return at.toLocaleString(language, { weekday: "long", day: "numeric", month: "long", hour: "2-digit", minute: "2-digit" });
+  const day = at.getFullYear() === new Date().getFullYear() ? { weekday: "long" } : { year: "numeric" };
+  return at.toLocaleString(language, { ...day, day: "numeric", month: "long", hour: "2-digit", minute: "2-digit" });
 }
 
 /** A typing notice: begins with input, ends by itself. `say(true or false)`. */

@@ -3,20 +3,14 @@
 import { element, make, moment } from "/web/parts.js";
 import { called } from "/web/person.js";
 
-/** Like `moment`, but with the year unless it is the current one. */
-function dated(atMs, language = []) {
-  const at = new Date(atMs);
-  if (at.getFullYear() === new Date().getFullYear()) return moment(atMs, language);
-  return at.toLocaleString(language, { year: "numeric", month: "long", day: "numeric", hour: "2-digit", minute: "2-digit" });
-}
-
 const SEARCH_ATTEMPTS = 4;
 const SEARCH_RETRY_MS = 500;
 
-/** Returns an excerpt as a paragraph in which the matches are marked. */
-function highlighted({ text, highlights }) {
+/** Returns an excerpt as a paragraph in which the matches are marked. A tag or an attribute is labeled. */
+function highlighted({ field, text, highlights }, say) {
+  const label = field === "tags" ? say.tag : field?.match(/^attributes\.(?:staff\.|token\.)?(.+)/)?.[1];
   const parts = highlights.flatMap(({ start, end }, at) => [text.slice(highlights[at - 1]?.end ?? 0, start), make("mark", {}, text.slice(start, end))]);
-  return make("p", {}, ...parts, text.slice(highlights.at(-1)?.end ?? 0));
+  return make("p", {}, label ? element("span", "quiet", `${label}: `) : "", ...parts, text.slice(highlights.at(-1)?.end ?? 0));
 }
 
 /** Minutes and seconds. */
@@ -47,7 +41,7 @@ export class Past {
       : [element("p", "error", said?.detail ?? say.no_connection)];
     if (answer) parts.push(this.answering(answer));
     if (back) parts.push(make("button", { type: "button", onclick: back }, say.back));
-    this.show(dated(started_at_ms, say.code), ...parts);
+    this.show(moment(started_at_ms, say.code), ...parts);
   }
 
   answering(answer) {
@@ -121,8 +115,8 @@ export class Past {
   hit({ conversation: one, excerpts }, back) {
     const { say } = this;
     const stars = one.rating ? ` · ${"★".repeat(one.rating)}${"☆".repeat(5 - one.rating)}` : "";
-    const title = `${called(one.customer, say, one.attributes)} · ${dated(one.started_at_ms, say.code)}${stars}`;
+    const title = `${called(one.customer, say, one.attributes)} · ${moment(one.started_at_ms, say.code)}${stars}`;
     const button = make("button", { type: "button", onclick: () => this.read(one, { back }) }, title);
-    return make("li", {}, button, ...excerpts.map(highlighted));
+    return make("li", {}, button, ...excerpts.map((excerpt) => highlighted(excerpt, say)));
   }
 }

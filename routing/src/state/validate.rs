@@ -121,6 +121,16 @@ pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
     self::text(what, text)
 }
 
+/// Checks that a name is valid for a tag. Commas separate the tags in a filter, so a tag with one could not be found.
+pub(crate) fn tag(tag: &str) -> Result<(), Rejection> {
+    name("tag", tag)?;
+    if tag.contains(|character: char| character == ',' || character.is_control()) {
+        let why = format!("{tag:?} must not contain commas or control characters");
+        return Err(invalid("tag", why));
+    }
+    Ok(())
+}
+
 /// Checks that a string, which may be empty, is at most [`limits::NAME_MAX_BYTES`] bytes long.
 pub(crate) fn text(what: &str, text: &str) -> Result<(), Rejection> {
     length(what, text.len(), limits::NAME_MAX_BYTES)

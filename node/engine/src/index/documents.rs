@@ -70,6 +70,30 @@ fn add_fields<'a>(
     all
 }
 
+/// Returns the searchable text that [`conversation`] takes from outside the transcript, as (field's name in the API,
+/// forms of its value).
+pub(super) fn field_texts(view: &ConversationView) -> Vec<(String, Vec<String>)> {
+    let forms = |value: &str| {
+        let mut forms = Vec::new();
+        add_value(&mut forms, value);
+        forms
+    };
+    let mut all = Vec::new();
+    for tag in &view.features.tags {
+        all.push(("tags".to_owned(), vec![tag.clone()]));
+    }
+    for (name, value) in view.attributes.iter() {
+        if !matches!(value, Value::Bool(_)) {
+            all.push((format!("attributes.{name}"), forms(&value_text(value))));
+        }
+    }
+    all.push(("customer".to_owned(), vec![view.customer.0.clone()]));
+    for participant in &view.features.external_participants {
+        all.push(("external_participants".to_owned(), forms(&participant.reach.address)));
+    }
+    all
+}
+
 /// Returns the agents for whom [`protocol::access::Identity::is_party_to`] holds.
 fn involved(view: &ConversationView) -> Vec<AgentId> {
     let mut agents: BTreeSet<AgentId> = view.features.mentioned.clone();

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use protocol::access::last_assignee;
 use protocol::limits::SEARCH_EXCERPTS_MAX;
-use routing::event::{Entry, EntryKind, Phase};
+use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, CustomerId};
 use runtime::Pacer;
 use runtime::error::EngineError;
@@ -13,7 +13,7 @@ use runtime::limits::PAGE_TEXT_BYTES;
 use search::TextQuery;
 use search::text::excerpts;
 
-use super::documents::entry_text;
+use super::documents::{entry_text, field_texts};
 use crate::query::customers::Profile;
 use crate::query::{self, Excerpt, Paged, Replica, Search, SearchHit, SearchScope};
 
@@ -41,29 +41,51 @@ pub(super) fn load<I, T: Paged>(
     Ok((found, used))
 }
 
-/// Returns the best excerpt of an entry, with the number of clauses that it matches.
-fn excerpt(query: &TextQuery, entry: &Entry) -> Option<(usize, Excerpt)> {
-    let whole = entry_text(entry)?;
-    let (clauses, text, highlights) = match &entry.kind {
-        EntryKind::Rated { .. } if query.is_empty() => (0, whole.chars().take(COMMENT_CHARS).collect(), Vec::new()),
-        _ if query.is_empty() => return None,
-        _ => {
-            let best = excerpts(query, whole).into_iter().next()?;
-            let ranges = best.utf16_highlights().into_iter();
-            (
-                best.clauses,
-                best.text,
-                ranges.map(|range| (range.start, range.end)).collect(),
-            )
-        }
-    };
+/// Returns the best excerpt of a text, with the number of clauses that it matches. The caller sets its source.
+fn best_excerpt(query: &TextQuery, text: &str) -> Option<(usize, Excerpt)> {
+    let best = excerpts(query, text).into_iter().next()?;
+    let ranges = best.utf16_highlights().into_iter();
     let excerpt = Excerpt {
-        seq: entry.seq,
-        at_ms: entry.at_ms,
-        text,
-        highlights,
+        highlights: ranges.map(|range| (range.start, range.end)).collect(),
+        text: best.text,
+        ..Excerpt::default()
     };
+    Some((best.clauses, excerpt))
+}
+
+/// Returns the best excerpt of an entry, with the number of clauses that it matches.
+fn entry_excerpt(query: &TextQuery, entry: &Entry) -> Option<(usize, Excerpt)> {
+    let whole = entry_text(entry)?;
+    let (clauses, mut excerpt) = match &entry.kind {
+        EntryKind::Rated { .. } if query.is_empty() => {
+            let comment = Excerpt {
+                text: whole.chars().take(COMMENT_CHARS).collect(),
+                ..Excerpt::default()
+            };
+            (0, comment)
+        }
+        _ if query.is_empty() => return None,
+        _ => best_excerpt(query, whole)?,
+    };
+    (excerpt.seq, excerpt.at_ms) = (Some(entry.seq), Some(entry.at_ms));
     Some((clauses, excerpt))
+}
+
+/// Returns the best excerpts of a conversation's tags, attributes and addresses.
+fn field_excerpts(query: &TextQuery, view: &ConversationView) -> Vec<Excerpt> {
+    let mut found = Vec::<(usize, Excerpt)>::new();
+    for (field, forms) in field_texts(view) {
+        // Several attributes often have the same value, such as `name` and `token.name`.
+        if let Some((clauses, mut excerpt)) = forms.iter().find_map(|form| best_excerpt(query, form))
+            && found.iter().all(|(_, other)| other.text != excerpt.text)
+        {
+            excerpt.field = Some(field);
+            found.push((clauses, excerpt));
+        }
+    }
+    found.sort_by_key(|(clauses, _)| Reverse(*clauses));
+    found.truncate(SEARCH_EXCERPTS_MAX);
+    found.into_iter().map(|(_, excerpt)| excerpt).collect()
 }
 
 pub(super) fn conversation(
@@ -86,7 +108,7 @@ pub(super) fn conversation(
         replica.visit_transcript(id, |page| {
             last = last_assignee(page).or(last);
             if request.excerpts {
-                best.extend(page.iter().filter_map(|entry| excerpt(query, entry)));
+                best.extend(page.iter().filter_map(|entry| entry_excerpt(query, entry)));
                 best.sort_by_key(|(clauses, excerpt)| Reverse((*clauses, excerpt.seq)));
                 best.truncate(SEARCH_EXCERPTS_MAX);
             }
@@ -95,7 +117,10 @@ pub(super) fn conversation(
     if required_assignee.is_some() && required_assignee != view.agent.or(last.flatten()) {
         return Ok(None);
     }
-    let excerpts = best.into_iter().map(|(_, excerpt)| excerpt).collect();
+    let mut excerpts: Vec<Excerpt> = best.into_iter().map(|(_, excerpt)| excerpt).collect();
+    if request.excerpts && !query.is_empty() {
+        excerpts.extend(field_excerpts(query, &view));
+    }
     Ok(Some(SearchHit { view, excerpts }))
 }
 

@@ -167,7 +167,8 @@ pub struct FoundContacts {
 pub struct SearchHit {
     /// The matching conversation.
     pub view: ConversationView,
-    /// Excerpts from the matching transcript entries. Those that contain more of the search terms come first.
+    /// Excerpts from the matching transcript entries, and then from the matching fields. In each group, those that
+    /// contain more of the search terms come first.
     pub excerpts: Vec<Excerpt>,
 }
 
@@ -177,13 +178,15 @@ impl Paged for SearchHit {
     }
 }
 
-/// A part of a matching transcript entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A part of a matching transcript entry or field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Excerpt {
-    /// The entry's sequence number.
-    pub seq: Seq,
-    /// The time of the entry, in Unix milliseconds.
-    pub at_ms: Millis,
+    /// The entry's sequence number, or `None` for a field.
+    pub seq: Option<Seq>,
+    /// The time of the entry in Unix milliseconds, or `None` for a field.
+    pub at_ms: Option<Millis>,
+    /// The field's name in the API, such as `tags` or `attributes.subject`, or `None` for an entry.
+    pub field: Option<String>,
     /// The text around the match.
     pub text: String,
     /// The start and end of each match in `text`, in UTF-16 code units.

@@ -18,7 +18,7 @@ pub struct Tag {
 }
 
 impl Resource for Tag {
-    const KIND: &'static str = "tag";
+    const KIND: &'static str = routing::resources::TAG_KIND;
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
 }

@@ -25,7 +25,12 @@ fn text(words: &'static [&'static str], most: usize) -> impl Strategy<Value = St
 
 fn change() -> impl Strategy<Value = Change> {
     let messages = vec(
-        text(&["red", "Car", "cars", "card", "東京", "京都", "A-1", "a-10"], 4),
+        text(
+            &[
+                "red", "Car", "cars", "card", "東京", "京都", "A-1", "a-10", "a-10-20", "a-1020", "a1020",
+            ],
+            4,
+        ),
         0..4,
     );
     let times = (1..5_u64, 1..5_u64, option::of(1..5_u64));
@@ -83,6 +88,9 @@ fn query() -> impl Strategy<Value = Query> {
             "京京",
             "a-1",
             "a-1*",
+            "a1020",
+            "a-10-20",
+            "a10*",
         ],
         2,
     );

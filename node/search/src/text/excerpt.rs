@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::parser::TextQuery;
+use super::spelling::joined_codes;
 use super::tokenizer::{Token, tokenize};
 
 /// The most context before an excerpt's first match, in characters.
@@ -48,12 +49,20 @@ pub fn excerpts(query: &TextQuery, text: &str) -> Vec<Excerpt> {
     let mut matches = Vec::new();
     for (start, first) in tokens.iter().enumerate() {
         for (index, clause) in query.clauses().iter().enumerate() {
-            let last = tokens.get(start + clause.tokens().len().saturating_sub(1));
-            if let Some(last) = last.filter(|_| clause.matches_start(&tokens[start..])) {
+            let length = clause.match_length(&tokens[start..]);
+            if let Some(last) = length.and_then(|length| tokens[start..start + length].last()) {
                 matches.push((first.range.start..last.range.end, index));
             }
         }
     }
+    for code in joined_codes(text, &tokens) {
+        for (index, clause) in query.clauses().iter().enumerate() {
+            if clause.match_length(std::slice::from_ref(&code)).is_some() {
+                matches.push((code.range.clone(), index));
+            }
+        }
+    }
+    matches.sort_by_key(|(range, _)| range.start);
 
     let mut found = Vec::new();
     let mut rest = matches.as_slice();
@@ -136,6 +145,21 @@ mod tests {
         assert_eq!(marked("東京都", "東京から京都、東京都へ"), ["東京から京都、[東京都]へ"]);
         assert_eq!(marked(r#""a b" "b c" de*"#, "a b c, Déjà"), ["[a b c], [Déjà]"]);
         assert!(marked("10010", "100010").is_empty());
+    }
+
+    #[test]
+    fn highlights_other_spellings_in_full() {
+        for (query, expected) in [
+            ("09012345678 call", "Dial [090-1234-5678] to [call]"),
+            ("09012345678", "電話は[０９０ー１２３４ー５６７８]です"),
+            ("090-1234-5678", "Dial [09012345678]."),
+            ("ORD12345", "[ORD-12345]-2, not ORD-123456"),
+            ("ORD-12345", "[ord12345]"),
+            ("サーバ", "[サーバー]と[サーバ]"),
+            ("サーバー", "[サーバー]と[サーバ]"),
+        ] {
+            assert_eq!(marked(query, &expected.replace(['[', ']'], "")), [expected]);
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::inflection::inflections;
+use super::spelling::other_spellings;
 use super::tokenizer::{Token, tokenize};
 
 /// The characters that open or close a phrase. Keyboards and input methods substitute the others for `"`.
@@ -35,6 +36,8 @@ pub enum Clause {
         /// Whether the last token matches every word that starts with it.
         is_prefix: bool,
     },
+    /// The ways to write an unquoted term, any of which matches. The first is what was typed.
+    Spellings(Vec<Clause>),
 }
 
 impl TextQuery {
@@ -54,13 +57,7 @@ impl TextQuery {
                     // Outside of quotes, punctuation separates terms.
                     tokens.retain(|token| !token.is_break());
                     for group in tokens.chunk_by(|left, right| is_compound(part, left, right)) {
-                        clauses.extend(match (group, ends_with_asterisk(part, group)) {
-                            ([token], false) => Some(Clause::Word {
-                                word: token.text.clone(),
-                                inflections: inflections(&token.text),
-                            }),
-                            (_, is_prefix) => phrase(group, is_prefix),
-                        });
+                        clauses.extend(term(part, group));
                     }
                 }
             }
@@ -94,12 +91,21 @@ impl Clause {
         match self {
             Self::Word { word, .. } => std::slice::from_ref(word),
             Self::Phrase { tokens, .. } => tokens,
+            Self::Spellings(all) => all.first().map(Self::tokens).unwrap_or_default(),
         }
     }
 
-    /// Returns whether the clause matches at the start of `text`.
-    pub(super) fn matches_start(&self, text: &[Token]) -> bool {
+    /// Returns the clause's spellings, starting with the one that was typed.
+    pub(crate) fn spellings(&self) -> &[Self] {
         match self {
+            Self::Spellings(all) => all,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    /// Returns the number of tokens in the longest match at the start of `text`, if there is one.
+    pub(super) fn match_length(&self, text: &[Token]) -> Option<usize> {
+        let is_match = match self {
             Self::Word { word, inflections } => text
                 .first()
                 .is_some_and(|first| first.text == *word || inflections.contains(&first.text)),
@@ -109,8 +115,28 @@ impl Clause {
                         || (*is_prefix && index + 1 == tokens.len() && token.text.starts_with(expected.as_str()))
                 })
             }),
-        }
+            Self::Spellings(all) => return all.iter().filter_map(|spelling| spelling.match_length(text)).max(),
+        };
+        is_match.then_some(self.tokens().len())
     }
+}
+
+/// Returns the clause for an unquoted term, which is consecutive tokens of `text`.
+fn term(text: &str, group: &[Token]) -> Option<Clause> {
+    let typed = match (group, ends_with_asterisk(text, group)) {
+        ([token], false) => Clause::Word {
+            word: token.text.clone(),
+            inflections: inflections(&token.text),
+        },
+        (_, is_prefix) => phrase(group, is_prefix)?,
+    };
+    let is_prefix = matches!(typed, Clause::Phrase { is_prefix: true, .. });
+    let others = other_spellings(text, group, is_prefix);
+    if others.is_empty() {
+        return Some(typed);
+    }
+    let others = others.into_iter().map(|tokens| Clause::Phrase { tokens, is_prefix });
+    Some(Clause::Spellings([typed].into_iter().chain(others).collect()))
 }
 
 fn phrase(tokens: &[Token], is_prefix: bool) -> Option<Clause> {
@@ -145,15 +171,24 @@ fn is_compound(text: &str, left: &Token, right: &Token) -> bool {
 mod tests {
     use super::*;
 
-    fn describe(input: &str) -> String {
-        let query = TextQuery::parse(input);
-        let clauses = query.clauses().iter().map(|clause| match clause {
+    fn describe_clause(clause: &Clause) -> String {
+        match clause {
             Clause::Word { word, .. } => word.clone(),
             Clause::Phrase { tokens, is_prefix } => {
                 format!("[{}{}]", tokens.join(" "), if *is_prefix { "*" } else { "" })
             }
-        });
-        clauses.collect::<Vec<_>>().join(" ")
+            Clause::Spellings(all) => all.iter().map(describe_clause).collect::<Vec<_>>().join("|"),
+        }
+    }
+
+    fn describe(input: &str) -> String {
+        let query = TextQuery::parse(input);
+        query
+            .clauses()
+            .iter()
+            .map(describe_clause)
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     #[test]
@@ -168,7 +203,7 @@ mod tests {
             (r#""a b" "c d"#, "[a b] c d"),
             ("ref* *fund 2*3 * x", "[ref*] fund [2 3] x"),
             (r#""credit ca*" "debit ca"*"#, "[credit ca*] [debit ca*]"),
-            ("A-1001 ann@example.com", "[a 1001] [ann example com]"),
+            ("A-1001 ann@example.com", "[a 1001]|[a1001] [ann example com]"),
             ("東京都　返品、交換*", "[東 京 都] [返 品] [交 換]"),
             (r#""返品、交換""#, "[返 品 。 交 換]"),
             (r#""" *"#, ""),

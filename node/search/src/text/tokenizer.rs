@@ -11,6 +11,9 @@ const TOKEN_MAX_BYTES: usize = 64;
 /// The text of the token that stands for sentence punctuation between two Han or kana characters.
 const BREAK: &str = "。";
 
+/// The mark that lengthens the vowel of a kana.
+pub(super) const LONG_VOWEL_MARK: char = 'ー';
+
 /// Sentence punctuation, brackets and line breaks. Spaces and the middle dot are not included: they occur within names.
 const BREAKING: &str = "、。､｡,.!?;:，．！？；：…()[]{}（）［］｛｝「」｢｣『』【】〈〉《》〔〕\n\r";
 
@@ -138,7 +141,9 @@ impl Builder {
             }
             return;
         }
-        let state = if !character.is_alphanumeric() {
+        // Japanese input methods turn the hyphen key into a long vowel mark, even within a number.
+        let is_hyphen = character == LONG_VOWEL_MARK && self.state == State::Word;
+        let state = if is_hyphen || !character.is_alphanumeric() {
             State::Separator
         } else if is_unsegmented(character) {
             State::Character

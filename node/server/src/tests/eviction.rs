@@ -91,6 +91,28 @@ async fn staff_edit_and_reopen_a_year_later() {
 }
 
 #[tokio::test]
+async fn chat_that_staff_reopen_is_not_abandoned() {
+    let rig = crate::tests::rig().await;
+    let conversation: ConversationId = rig.waiting_conversation().await.parse().unwrap();
+    let path = format!("/v1/conversations/{conversation}");
+    let phase_after_hold = async || {
+        rig.node.began_ms.fetch_add(61_000, Ordering::Relaxed);
+        let timer = Timer::AbandonHold { conversation };
+        // The command is rejected if the timer is not set.
+        let _ = CommandExecutor::command(&*rig.node, OWN_TENANT, None, Command::Fire { timer }).await;
+        rig.get(&path, &supervisor()).await.ok()["phase"].clone()
+    };
+    rig.run(OWN_TENANT, Command::CustomerLeft { conversation });
+    assert_eq!(phase_after_hold().await, "closed");
+
+    rig.post(&format!("{path}/reopen"), &supervisor(), json!({})).await.ok();
+    assert_eq!(phase_after_hold().await, "waiting");
+    rig.run(OWN_TENANT, Command::CustomerReturned { conversation });
+    rig.run(OWN_TENANT, Command::CustomerLeft { conversation });
+    assert_eq!(phase_after_hold().await, "waiting");
+}
+
+#[tokio::test]
 async fn record_that_may_be_stale_is_refused() {
     let rig = crate::tests::rig().await;
     let id: ConversationId = rig.waiting_conversation().await.parse().unwrap();

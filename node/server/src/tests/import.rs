@@ -111,6 +111,24 @@ async fn imported_conversation_is_readable_reported_and_editable() {
 }
 
 #[tokio::test]
+async fn import_keeps_undefined_tags_and_rejects_invalid_ones() {
+    let (rig, day_ms) = rig().await;
+    let lines = [("ann", "legacy"), ("bob", "a,b"), ("eve", "a\nb"), ("joe", "")].map(|(customer, tag)| {
+        let mut tagged = line(customer, day_ms);
+        tagged["tags"] = json!([tag]);
+        tagged
+    });
+    let results = import(&rig, &lines).await;
+    assert_eq!(statuses(&results), ["imported", "failed", "failed", "failed"]);
+    assert!(results[1]["error"].as_str().unwrap().contains("a,b"));
+    let page = rig.get("/v1/conversations?tag=legacy", &supervisor()).await.ok();
+    assert_eq!(page["conversations"][0]["tags"], json!(["legacy"]));
+
+    let defined = rig.resource("tag", "a,b", json!({})).await;
+    assert!(defined.text.contains("must not contain commas"), "{}", defined.text);
+}
+
+#[tokio::test]
 async fn import_skips_a_byte_order_mark_and_rejects_times_in_seconds() {
     let (rig, day_ms) = rig().await;
     let body = format!("\u{feff}{}\n{}", line("ann", day_ms), line("bob", day_ms / 1_000));

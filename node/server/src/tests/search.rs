@@ -83,3 +83,41 @@ async fn search_finds_open_and_closed_conversations_newest_first() {
         assert_eq!(refused.problem(), (400, "bad_parameter"));
     }
 }
+
+#[tokio::test]
+async fn match_outside_the_transcript_has_an_excerpt() {
+    let rig = crate::tests::rig().await;
+    rig.resource("tag", "press", json!({})).await.ok();
+    let start = json!({ "message": { "text": "Hello" }, "attributes": { "name": "Bob Ross" } });
+    let started = rig.post("/v1/conversations", &customer("painter"), start).await.ok();
+    let id = started["receipt"]["conversation"].as_str().unwrap();
+    let path = format!("/v1/conversations/{id}/tags");
+    rig.call("PATCH", &path, &supervisor(), json!({ "add": ["press"] }))
+        .await
+        .ok();
+
+    for (typed, field, text, start, end) in [
+        ("press", "tags", "press", 0, 5),
+        ("ross", "attributes.name", "Bob Ross", 4, 8),
+        ("painter", "customer", "painter", 0, 7),
+    ] {
+        let page = rig.get(&format!("/v1/search?text={typed}"), &supervisor()).await.ok();
+        let expected = json!([{"field": field, "text": text, "highlights": [{"start": start, "end": end}]}]);
+        assert_eq!(page["found"][0]["excerpts"], expected, "{typed}");
+    }
+}
+
+#[tokio::test]
+async fn last_page_has_a_null_cursor() {
+    let rig = crate::tests::rig().await;
+    rig.waiting_conversation().await;
+    for (path, token) in [
+        ("/v1/conversations", customer("ann")),
+        ("/v1/conversations", supervisor()),
+        ("/v1/contacts", supervisor()),
+        ("/v1/search?text=ann", supervisor()),
+    ] {
+        let page = rig.get(path, &token).await.ok();
+        assert_eq!(page.get("next_cursor"), Some(&Value::Null), "{path}");
+    }
+}

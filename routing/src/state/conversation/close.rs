@@ -427,8 +427,11 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         (extras.callback, extras.promised) = (None, false);
         row.compact();
     }
-    if *by == Author::Customer {
-        row.left_at_ms = None;
+    match by {
+        Author::Customer => row.left_at_ms = None,
+        // The customer is not waiting for this conversation, so their absence must not abandon it.
+        Author::Agent { .. } | Author::Supervisor(_) => row.extras_mut().promised = true,
+        _ => {}
     }
     let last = row.offers.last_agent;
     // Invalidate commands that are still in flight from before the conversation was closed.

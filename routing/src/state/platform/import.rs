@@ -262,6 +262,7 @@ fn validate_summary(summary: &ImportSummary, started_at_ms: Millis) -> Result<()
         validate::name("disposition", disposition)?;
     }
     features::check(&tagged(summary))?;
+    summary.tags.iter().try_for_each(|tag| validate::tag(tag))?;
     validate::attributes(&summary.attributes)?;
     if summary.attributes.keys().any(|name| name.starts_with(TOKEN_ATTRIBUTES)) {
         return Err(validate::invalid("attributes", "only a token can set `token.` names"));

@@ -8,7 +8,9 @@ use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::resources::{BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion};
+use crate::resources::{
+    BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion, TAG_KIND,
+};
 use crate::roles;
 use crate::state::conversation::participants;
 use crate::state::draft::Draft;
@@ -44,6 +46,9 @@ pub(crate) fn change(
     } in changes
     {
         named(resource)?;
+        if resource.kind == TAG_KIND && content.is_some() {
+            validate::tag(&resource.name)?;
+        }
         if d.changes.resources.contains_key(resource) {
             return Err(validate::invalid(
                 &resource.to_string(),

@@ -89,8 +89,8 @@ pub(crate) struct ConversationExtras {
     /// The customer satisfaction (CSAT) rating, if one was given.
     pub rating: Option<u8>,
     /// Whether the conversation can be offered to agents while the customer is disconnected. This is set when the
-    /// customer expects a later reply: the conversation was scheduled, waited outside business hours, or has an
-    /// unanswered message.
+    /// customer expects a later reply: the conversation was scheduled, waited outside business hours, has an
+    /// unanswered message, or was reopened by staff.
     pub promised: bool,
     /// Tags, mentions, external participants and other feature state.
     pub features: Features,

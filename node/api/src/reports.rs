@@ -194,6 +194,7 @@ pub(crate) async fn build_report(
         question.scope = identity.queues.clone();
     }
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
+    let is_of_tags = question.is_of_tags();
     let lines = state.query(identity.tenant, query::Report(question)).await?;
     let row = |line: &ReportLine| ReportRow {
         interval_start: line
@@ -202,7 +203,13 @@ pub(crate) async fn build_report(
             .and_then(|at_ms| calendar::local_time(&zone, at_ms)),
         ..ReportRow::from(line)
     };
-    let rows: Vec<ReportRow> = lines.iter().map(row).collect();
+    let mut rows: Vec<ReportRow> = lines.iter().map(row).collect();
+    if is_of_tags {
+        // Repeat contacts are not counted by tag. Their absence must not read as a perfect rate.
+        for row in &mut rows {
+            (row.first_contact_resolution, row.repeated) = (None, None);
+        }
+    }
     if !csv {
         let report = Report {
             from_ms,

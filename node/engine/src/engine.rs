@@ -488,11 +488,11 @@ impl Engine {
             };
             return Box::pin(leader.execute(query)).await;
         }
-        let reader = self
-            .inner
-            .replicas
-            .reads()
-            .reader(state, self.inner.shards.rows(), shard);
+        let shards = &self.inner.shards;
+        let mut reader = self.inner.replicas.reads().reader(state, shards.rows(), shard);
+        if class == QueryClass::Scan {
+            reader = reader.with_row_barrier(shards.clone());
+        }
         reader.query_any(tenant, query).await
     }
 
@@ -516,6 +516,7 @@ impl Engine {
     ) -> Result<T, EngineError> {
         let shard = self.metadata().shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
         let reader = self.local_reader(shard).ok_or(EngineError::NoLeader)?;
+        let reader = reader.with_row_barrier(self.inner.shards.clone());
         reader.read(tenant, read).await
     }
 

@@ -15,7 +15,10 @@ const MESSAGES: u64 = 2;
 const RETURNING_CONTACTS: u64 = 100;
 /// The longest period over which contacts are imported. It lies within the default `fcr_window` of seven days.
 const CONTACTS_SPAN_MS: u64 = 6 * DAY_MS;
-const REPORT_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The node may still be examining the contacts of the fill.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(180);
+/// The pause between reports, which would otherwise compete with that work.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns a count from the report on the whole history.
 async fn total(site: &Site, name: &str) -> Result<u64> {
@@ -60,6 +63,7 @@ pub(super) async fn contacts(site: &mut Site, fill: Fill, count: u64, values: &m
         "the report to count every repeat contact",
         REPORT_DELAY_MAX,
         async || {
+            tokio::time::sleep(REPORT_INTERVAL).await;
             repeated = total(site, "repeated").await?;
             Ok(repeated >= returning)
         },

@@ -82,7 +82,8 @@ pub struct ReportRow {
     /// The mean number of simultaneous conversations per agent, excluding time with no conversations.
     pub concurrency: Option<f64>,
     /// First contact resolution (FCR), which is the share of resolved conversations whose customer did not return
-    /// within the tenant's `fcr_window_ms`. The value is final once that window has passed.
+    /// within the tenant's `fcr_window_ms`. The value is final once that window has passed. `null` if the report groups
+    /// or filters by tag.
     pub first_contact_resolution: Option<f64>,
     /// The share of closed conversations that were resolved after an agent replied: `resolved_by_agent / closed`.
     pub resolution_by_agent: Option<f64>,
@@ -213,8 +214,9 @@ pub struct ReportRow {
     /// is excluded.
     pub resolution_ms: u64,
     /// The number of resolved conversations that were followed by a repeat contact from the customer within the
-    /// tenant's `fcr_window_ms`. Each counts in the interval in which it was resolved.
-    pub repeated: u64,
+    /// tenant's `fcr_window_ms`. Each counts in the interval in which it was resolved. `null` if the report groups or
+    /// filters by tag.
+    pub repeated: Option<u64>,
     /// The number of ratings that customers submitted.
     pub ratings: u64,
     /// The number of ratings of 4 or 5.
@@ -344,7 +346,7 @@ impl From<&ReportLine> for ReportRow {
             resolved_by_agent: f.work.resolved_by_agent,
             resolved_without_agent: f.work.resolved_without_agent,
             resolution_ms: f.work.resolution_ms,
-            repeated: f.work.repeated,
+            repeated: Some(f.work.repeated),
             ratings: f.work.ratings,
             satisfied: f.work.satisfied,
             rating_sum: f.work.rating_sum,

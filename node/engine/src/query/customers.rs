@@ -198,6 +198,16 @@ impl CustomerRows<'_> {
         Ok(told)
     }
 
+    /// Returns whether a customer ID has ever been part of a merge. This is cheaper than building its profile.
+    pub(super) fn was_merged(&self, number: CustomerNumber) -> io::Result<bool> {
+        let key = |index| fact_key(self.tenant, number, index, 0);
+        let mut was_merged = false;
+        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |record| {
+            was_merged |= matches!(record.update, ContactUpdate::Merge { .. });
+        })?;
+        Ok(was_merged)
+    }
+
     /// Returns the ID that a customer ID was merged into, or the ID itself.
     pub(super) fn primary(&self, customer: &CustomerId) -> io::Result<CustomerId> {
         let (mut primary, mut seen) = (customer.clone(), BTreeSet::from([customer.clone()]));

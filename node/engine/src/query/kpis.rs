@@ -61,6 +61,8 @@ fn read_consistently<T>(
             let tenant = state.tenant(replica.tenant).ok_or(EngineError::UnknownTenant)?;
             (state.index(), tenant.archive().clone(), tenant.recent_report())
         };
+        // The entry at `index` may have moved rows out of the state that have yet to reach the row store.
+        replica.wait_for_rows(index)?;
         match read(index, &catalog, &recent) {
             Ok(Some(output)) => return Ok(output),
             // The archive reports an object that has left the catalog as overload.
@@ -219,5 +221,105 @@ pub struct PresencesAt(pub Millis);
 impl PresencesAt {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<(AgentId, Millis, Presence)>, EngineError> {
         presence::last_changes(replica, self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::state_machine::{Batch, Row, ShardId, StateMachine};
+    use cluster::storage::RowStore;
+    use cluster::storage::rows::{RowsOpened, SledRows};
+    use parking_lot::Mutex;
+    use protocol::access::RightsVersion;
+    use routing::command::{Author, Command, Timer, VERSION};
+    use routing::ids::{Channel, CustomerId};
+    use routing::settings::{Classification, QueueSettings};
+
+    use super::*;
+    use crate::query::pool::ReadPool;
+    use crate::store::applied_events::EventFeed;
+    use crate::store::report_rows::DAY_MS;
+    use crate::store::state_machine::{ShardStateMachine, SharedState};
+
+    #[tokio::test]
+    async fn report_waits_for_rows_that_have_left_the_state() {
+        let (tenant, shard, queue, start_ms) = (TenantId(1), ShardId(1), QueueId(3), 19_778 * DAY_MS);
+        let dir = tempfile::tempdir().unwrap();
+        let Ok(RowsOpened::Ready(rows)) = SledRows::open(dir.path()) else {
+            panic!("failed to open the row store");
+        };
+        let rows: Arc<dyn RowStore> = Arc::new(rows);
+        let state = SharedState::default();
+        let mut machine = ShardStateMachine::new(state.clone(), EventFeed::default(), RightsVersion::default());
+
+        // Rows reach the store as late as possible, which is when a reader waits for them.
+        let pending: Arc<Mutex<BTreeMap<u64, Vec<Row>>>> = Arc::default();
+        let mut reader = ReadPool::default().reader(state.clone(), Arc::clone(&rows), shard);
+        let unwritten = Arc::clone(&pending);
+        reader.row_barrier = Some(Arc::new(move |up_to: u64| {
+            let mut unwritten = unwritten.lock();
+            let later = unwritten.split_off(&(up_to + 1));
+            for (index, batch) in std::mem::replace(&mut *unwritten, later) {
+                rows.write(shard, index, batch).unwrap();
+            }
+            Ok(())
+        }));
+        let mut index = 0;
+        let mut apply = |at_ms: Millis, command: Command| {
+            index += 1;
+            let command = crate::engine::encoded(tenant, None, command, VERSION).unwrap();
+            let applied = machine.apply(Batch {
+                index,
+                term: 1,
+                at_ms,
+                version: VERSION,
+                commands: &[command],
+            });
+            pending.lock().insert(index, applied.unwrap().rows);
+        };
+
+        let conversation = ConversationId(u128::from(start_ms) << 80);
+        let commands = [
+            Command::PutTenant { name: "t".to_owned() },
+            Command::PutQueue {
+                queue,
+                settings: QueueSettings::named("q"),
+            },
+            Command::StartConversation {
+                conversation,
+                channel: Channel("web_chat".to_owned()),
+                customer: CustomerId("hana".to_owned()),
+                attributes: BTreeMap::new(),
+                tags: BTreeSet::new(),
+                classification: Classification {
+                    queues: vec![queue],
+                    ..Classification::default()
+                },
+                message: None,
+                schedule: None,
+                callback: None,
+            },
+            Command::Close {
+                conversation,
+                by: Author::Customer,
+                disposition: None,
+                resolved: None,
+            },
+        ];
+        for command in commands {
+            apply(start_ms, command);
+        }
+        let report = Report(ReportQuery {
+            from_ms: start_ms,
+            until_ms: start_ms + DAY_MS,
+            ..ReportQuery::default()
+        });
+        let before = reader.query(tenant, report.clone()).await.unwrap();
+        assert_eq!(before.len(), 1);
+
+        let timer = Timer::QuarterHour;
+        apply(start_ms + DAY_MS / 2, Command::Fire { timer });
+        assert_eq!(state.read().tenant(tenant).unwrap().report().count(), 0);
+        assert_eq!(reader.query(tenant, report).await.unwrap(), before);
     }
 }

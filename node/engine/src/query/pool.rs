@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use archive::Reader;
+use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use runtime::error::EngineError;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::replica::{ArchiveAccess, Replica};
+use super::replica::{ArchiveAccess, Replica, RowBarrier};
 use super::{AnyOutput, AnyQuery, Query, QueryClass};
 use crate::store::state_machine::SharedState;
 
@@ -23,6 +24,8 @@ const SCANS_MAX: (usize, usize) = (4, 2);
 const ARCHIVE_READS_MAX: (usize, usize) = (64, 32);
 /// How long a short query waits for its turn at the archive. It bounds the queue while the bucket does not respond.
 const ARCHIVE_QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a read waits for the rows of the log entry that is being applied.
+const ROW_BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A concurrency limit of which one tenant can take only a part. A tenant's further requests queue apart, so another
 /// tenant never waits behind them.
@@ -92,6 +95,7 @@ impl ReadPool {
             state,
             rows,
             shard,
+            row_barrier: None,
         }
     }
 }
@@ -103,9 +107,25 @@ pub struct LocalReader {
     state: SharedState,
     rows: Arc<dyn RowStore>,
     shard: ShardId,
+    pub(super) row_barrier: Option<RowBarrier>,
 }
 
 impl LocalReader {
+    /// Lets reads on blocking threads wait until `shards` has finished applying a log entry. Reports need this if the
+    /// replica applies entries while they run.
+    pub(crate) fn with_row_barrier(mut self, shards: Shards) -> Self {
+        let shard = self.shard;
+        self.row_barrier = Some(Arc::new(move |index: u64| {
+            let wait =
+                async { tokio::time::timeout(ROW_BARRIER_TIMEOUT, shards.wait_until_applied(shard, index)).await };
+            match Handle::current().block_on(wait) {
+                Ok(Some(_)) => Ok(()),
+                Ok(None) | Err(_) => Err(EngineError::NoLeader),
+            }
+        }));
+        self
+    }
+
     /// Runs a query, on a blocking thread if it is long or has to wait for the archive.
     ///
     /// # Errors
@@ -169,6 +189,7 @@ impl LocalReader {
             if let Some(reader) = this.pool.0.archive.get() {
                 replica.archive = ArchiveAccess::Blocking(reader, runtime);
             }
+            replica.row_barrier.clone_from(&this.row_barrier);
             read(&replica)
         });
         task.await.map_err(|error| EngineError::Internal(error.to_string()))?

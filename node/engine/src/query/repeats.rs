@@ -17,6 +17,8 @@ const FEED_PAGE: usize = 2_000;
 const PAGES_MAX: usize = 50;
 /// The number of customers after which a scan ends.
 const CUSTOMERS_MAX: usize = 5_000;
+/// The number of a customer's marks that are read at first. It is enough for most customers.
+const MARKS_PAGE: usize = 8;
 
 /// The repeat contacts that a part of the feed reveals.
 #[derive(Debug)]
@@ -87,7 +89,8 @@ impl Replica<'_> {
         until_ms: Millis,
     ) -> Result<Vec<(MarkId, Mark)>, EngineError> {
         let (contacts, mut numbers) = (self.contacts(), BTreeSet::from([number]));
-        if let Some(id) = contacts.whose(number).map_err(internal)?
+        if contacts.was_merged(number).map_err(internal)?
+            && let Some(id) = contacts.whose(number).map_err(internal)?
             && let Some(profile) = contacts.profile(&id).map_err(internal)?
         {
             let ids = profile.others.iter().chain([&profile.customer]);
@@ -106,8 +109,11 @@ impl Replica<'_> {
             };
             // Keys sort newest first, and no mark has the log index 0.
             let (newest, start, oldest) = (key(until_ms, u64::MAX, u32::MAX), key(from_ms, 0, 0), key(0, 0, 0));
-            let mut rows = self.scan(MARKS, &newest, &start, usize::MAX)?;
-            rows.extend(self.scan(MARKS, &start, &oldest, 1)?);
+            let mut rows = self.scan(MARKS, &newest, &oldest, MARKS_PAGE)?;
+            if rows.get(MARKS_PAGE - 1).is_some_and(|(last, _)| *last < start) {
+                rows = self.scan(MARKS, &newest, &start, usize::MAX)?;
+                rows.extend(self.scan(MARKS, &start, &oldest, 1)?);
+            }
             for (key, row) in rows {
                 let mark: Mark = read_plain(&row).map_err(internal)?;
                 marks.extend(mark_id(customer, &key).map(|id| (id, mark)));

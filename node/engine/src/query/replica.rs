@@ -31,11 +31,16 @@ pub struct Replica<'a> {
     pub(super) shard: ShardId,
     pub(super) tenant: TenantId,
     pub(super) archive: ArchiveAccess<'a>,
+    /// Only a replica on a blocking thread has one.
+    pub(super) row_barrier: Option<RowBarrier>,
     /// The number of blocks that were taken from the cache on a Tokio worker.
     pub(super) blocks_read: Cell<usize>,
     /// The last block that was decoded. Consecutive reads usually concern the same conversation.
     pub(super) last_block: RefCell<Option<Arc<Block>>>,
 }
+
+/// Blocks until the row store has the rows of all log entries up to the given index.
+pub(crate) type RowBarrier = Arc<dyn Fn(u64) -> Result<(), EngineError> + Send + Sync>;
 
 /// How much of the archive a [`Replica`] can read.
 pub(super) enum ArchiveAccess<'a> {
@@ -74,6 +79,7 @@ impl<'a> Replica<'a> {
             shard,
             tenant,
             archive: ArchiveAccess::None,
+            row_barrier: None,
             blocks_read: Cell::default(),
             last_block: RefCell::default(),
         })
@@ -97,6 +103,12 @@ impl<'a> Replica<'a> {
     pub(crate) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
         let state = self.state.read();
         state.tenant(self.tenant).map(read).ok_or(EngineError::UnknownTenant)
+    }
+
+    /// Waits for the rows up to log index `index`, which reach the row store shortly after the state has that index.
+    /// The caller must not hold the state's lock.
+    pub(super) fn wait_for_rows(&self, index: u64) -> Result<(), EngineError> {
+        self.row_barrier.as_ref().map_or(Ok(()), |barrier| barrier(index))
     }
 
     pub(super) fn get(&self, table: u8, key: &[u8]) -> Result<Option<Bytes>, EngineError> {

@@ -120,28 +120,42 @@ impl<'a> IntradayBuilder<'a> {
     /// and starts with each agent's presence at the start of the period.
     pub(crate) fn finish(self, presences: &[Change], now_ms: Millis) -> IntradayData {
         let minutes = (self.from_ms, self.until_ms.min(now_ms));
-        let peaks = |mut changes: Vec<LoadChange>| {
-            // The changes consist of sorted runs, which the stable sort merges quickly.
-            changes.sort_by_key(|change| change.0);
-            Peaks {
-                waiting: peak_per_minute(minutes, changes.iter().map(|(at_ms, by)| (*at_ms, by.0))),
-                serving: peak_per_minute(minutes, changes.iter().map(|(at_ms, by)| (*at_ms, by.1))),
-            }
+        // The last minute can extend beyond the period.
+        let seconds = (quarter_hour_of(self.from_ms), minutes.1.saturating_add(MINUTE_MS));
+        let peaks = |changes: Vec<LoadChange>| Peaks {
+            waiting: peak_per_minute(minutes, changes.iter().map(|(at_ms, by)| (*at_ms, by.0))),
+            serving: peak_per_minute(minutes, changes.iter().map(|(at_ms, by)| (*at_ms, by.1))),
         };
         let mut available = BTreeSet::new();
         let agents = presences.iter().filter_map(|(agent, at_ms, presence)| match presence {
             Presence::Available => available.insert(*agent).then_some((*at_ms, 1)),
             _ => available.remove(agent).then_some((*at_ms, -1)),
         });
-        let all = peaks(self.changes.values().flatten().copied().collect());
-        let queues = self.changes.into_iter();
+        let of_queue =
+            |(queue, changes): (&QueueId, &Vec<LoadChange>)| (*queue, peaks(sum_by_second(seconds, changes)));
         IntradayData {
-            all,
-            queues: queues.map(|(queue, changes)| (queue, peaks(changes))).collect(),
+            all: peaks(sum_by_second(seconds, self.changes.values().flatten())),
+            queues: self.changes.iter().map(of_queue).collect(),
             available: peak_per_minute(minutes, agents),
             longest: Vec::new(),
         }
     }
+}
+
+/// Returns the net change in each second of a period, in order of time. A busy day has far more changes than seconds,
+/// so this is faster than sorting them.
+fn sum_by_second<'c>(
+    (from_ms, until_ms): (Millis, Millis),
+    changes: impl IntoIterator<Item = &'c LoadChange>,
+) -> Vec<LoadChange> {
+    let mut sums = vec![(0_i32, 0_i32); until_ms.saturating_sub(from_ms).div_ceil(1_000) as usize];
+    for (at_ms, (waiting, active)) in changes {
+        if let Some(sum) = sums.get_mut((at_ms.saturating_sub(from_ms) / 1_000) as usize) {
+            *sum = (sum.0 + waiting, sum.1 + active);
+        }
+    }
+    let seconds = (from_ms..until_ms).step_by(1_000).zip(sums);
+    seconds.filter(|(_, sum)| *sum != (0, 0)).collect()
 }
 
 /// Returns the peak of a counter in each minute, given its changes in order of time. Changes at the same time count as

@@ -381,22 +381,24 @@ pub(crate) fn changed_days(source: &dyn Source, since: u64) -> Result<BTreeMap<M
     Ok(days)
 }
 
-/// Counts the batches of each day before `until_ms` that are in the overlay up to log index `index`. Counting stops at
-/// `most` per day and family.
+/// Returns the number and total bytes of the batches of each day before `until_ms` that are in the overlay up to log
+/// index `index`. Counting stops at `most` batches per day and family.
 pub(crate) fn overlay_sizes(
     source: &dyn Source,
     rollups: &Rollups,
     until_ms: Millis,
     index: u64,
     most: usize,
-) -> Result<BTreeMap<Millis, usize>, EngineError> {
-    let mut sizes = BTreeMap::new();
+) -> Result<BTreeMap<Millis, (usize, usize)>, EngineError> {
+    let mut sizes: BTreeMap<Millis, (usize, usize)> = BTreeMap::new();
     for family in Family::ALL {
         for (day_ms, _) in stored_days(source, family, until_ms)? {
             let after = |index: u64| report_key(source.tenant(), family as u8, day_ms, index + 1, 0);
             let found = source.rows(REPORTS, &after(rollups.sealed_index(day_ms)), &after(index), most)?;
             if !found.is_empty() {
-                *sizes.entry(day_ms).or_default() += found.len();
+                let (batches, bytes) = sizes.entry(day_ms).or_default();
+                *batches += found.len();
+                *bytes += found.iter().map(|(_, batch)| batch.len()).sum::<usize>();
             }
         }
     }

@@ -14,8 +14,13 @@ use crate::store::report_rows::DAY_MS;
 
 /// How long after its end a day is first sealed. By then its rows have left the state.
 const SEAL_AFTER_MS: Millis = 2 * 3_600_000;
-/// The number of batches in a day's overlay at which it is sealed again. A smaller overlay waits for a day.
+/// The number of batches in a day's overlay at which it is sealed again after [`RESEAL_AFTER_MS`]. A smaller overlay
+/// waits for a day.
 const OVERLAY_BATCHES: usize = 128;
+/// Repeat contacts add a tiny batch to each recent day every few seconds, and rebuilding a busy day takes seconds.
+const RESEAL_AFTER_MS: Millis = 3_600_000;
+/// The size of a day's overlay at which it is sealed again at once, as during an import.
+const OVERLAY_BYTES: usize = 256 << 10;
 const ALL_TIME: (Millis, Millis) = (0, Millis::MAX);
 
 /// An object to publish.
@@ -50,9 +55,14 @@ pub(crate) fn due_days(source: &dyn Source, index: u64, now_ms: Millis) -> Resul
     let rollups = rollups(source)?;
     let until_ms = now_ms.saturating_sub(SEAL_AFTER_MS) / DAY_MS * DAY_MS;
     let sizes = rollup::overlay_sizes(source, &rollups, until_ms, index, OVERLAY_BATCHES)?;
-    let due = sizes.into_iter().rev().filter(|(day_ms, batches)| {
+    let due = sizes.into_iter().rev().filter(|(day_ms, (batches, bytes))| {
+        let wait_ms = if *batches >= OVERLAY_BATCHES {
+            RESEAL_AFTER_MS
+        } else {
+            DAY_MS
+        };
         let previous = rollups.days.get(day_ms);
-        *batches >= OVERLAY_BATCHES || previous.is_none_or(|object| object.sealed_at_ms + DAY_MS <= now_ms)
+        *bytes >= OVERLAY_BYTES || previous.is_none_or(|object| object.sealed_at_ms + wait_ms <= now_ms)
     });
     Ok(due.map(|(day_ms, _)| day_ms).collect())
 }

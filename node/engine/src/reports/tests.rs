@@ -266,6 +266,30 @@ fn a_report_starts_over_if_a_day_is_sealed_while_it_reads() {
 }
 
 #[test]
+fn small_late_rows_wait_an_hour_and_large_ones_are_sealed_at_once() {
+    let (mut storage, sealed_ms) = (Storage::default(), START_MS + 2 * DAY_MS);
+    storage.write(&[handled(START_MS, 1)]);
+    storage.seal(sealed_ms);
+    storage.objects[0].sealed_at_ms = sealed_ms;
+    let is_due = |storage: &Storage, minutes: u64| {
+        let due = sealing::due_days(storage, storage.index, sealed_ms + minutes * 60_000);
+        due.unwrap() == [START_MS]
+    };
+    let late = [handled(START_MS, 1)];
+    storage.write(&late);
+    assert!(!is_due(&storage, 60) && is_due(&storage, 24 * 60));
+    let imported: Vec<_> = (0..5_000).map(|agent| handled(START_MS, agent)).collect();
+    storage.write(&imported);
+    assert!(is_due(&storage, 1));
+    storage.seal(sealed_ms);
+    storage.objects[0].sealed_at_ms = sealed_ms;
+    for _ in 0..200 {
+        storage.write(&late);
+    }
+    assert!(!is_due(&storage, 59) && is_due(&storage, 60));
+}
+
+#[test]
 fn an_agent_counts_for_each_team_and_once_in_a_filtered_total() {
     let mut directory = Directory::default();
     for (agent, teams) in [(1, &["a", "b"][..]), (2, &["b"][..]), (3, &[][..])] {

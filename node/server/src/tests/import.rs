@@ -202,6 +202,32 @@ async fn long_conversation_resumes_after_an_interruption() {
 }
 
 #[tokio::test]
+async fn tag_reports_have_no_first_contact_resolution() {
+    let (rig, day_ms) = rig().await;
+    rig.resource("tag", "refund", json!({})).await.ok();
+    let mut tagged = line("ann", day_ms);
+    tagged["tags"] = json!(["refund"]);
+    assert_eq!(statuses(&import(&rig, &[tagged]).await), ["imported"]);
+    assert_eq!(counts(&rig, day_ms, 1).await["first_contact_resolution"], 1.0);
+    for parameter in ["by=tag", "tag=refund"] {
+        let path = format!("reports?from_ms={day_ms}&until_ms={}&{parameter}", day_ms + DAY_MS);
+        let report = admin_get(&rig, &path).await;
+        let row = &report["rows"][0];
+        assert_eq!(row["closed"], 1, "{parameter}");
+        assert!(row["first_contact_resolution"].is_null(), "{parameter}");
+        assert!(row["repeated"].is_null(), "{parameter}");
+    }
+}
+
+#[tokio::test]
+async fn repeats_are_found_after_many_contacts_of_one_customer() {
+    let (rig, day_ms) = rig().await;
+    let lines: Vec<Value> = (0..20).map(|hour| line("ann", day_ms + hour * 3_600_000)).collect();
+    import(&rig, &lines).await;
+    assert_eq!(count_repeats(&rig).await, 19);
+}
+
+#[tokio::test]
 async fn repeats_are_found_in_any_order_and_across_merged_contacts() {
     let (rig, day_ms) = rig().await;
     let at = |customer, day: u64| line(customer, day_ms + day * DAY_MS);

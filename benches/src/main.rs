@@ -18,6 +18,7 @@
 //! This crate injects only process faults and dropped client connections. Network and disk faults belong to
 //! `chaos-tests`. Microbenchmarks are separate `cargo bench` targets, not subcommands.
 
+mod access;
 mod compare;
 mod find_max;
 mod machine;

@@ -67,6 +67,28 @@ const EXT4: DiskKind = DiskKind::Loop(FileSystem::Ext4);
 const XFS: DiskKind = DiskKind::Loop(FileSystem::Xfs);
 const FAULTY: DiskKind = DiskKind::Faulty;
 
+/// Lists the crashes at each step of sealing and rewriting, followed by the given faults.
+macro_rules! archive_faults {
+    ($($fault:expr),* $(,)?) => {
+        &[
+            ("kill-at-built", 1),
+            ("kill-at-stored", 1),
+            ("kill-at-proposed", 1),
+            ("kill-at-evicting", 1),
+            ("kill-at-rewriting", 1),
+            ("kill-at-deleting", 1),
+            ("power-at-built", 1),
+            ("power-at-stored", 1),
+            ("power-at-proposed", 1),
+            ("power-at-evicting", 1),
+            ("power-at-rewriting", 1),
+            ("power-at-deleting", 1),
+            ("erase-during-rewrite", 1),
+            $($fault),*
+        ]
+    };
+}
+
 /// All scenarios, in the order in which the suite runs them.
 pub const ALL: &[Scenario] = &[
     Scenario {
@@ -214,20 +236,7 @@ pub const ALL: &[Scenario] = &[
         about: "crashes at each step of sealing to directories, damaged segments and a deleted index",
         disks: &[EXT4, XFS, FAULTY],
         clocks: &[],
-        faults: &[
-            ("kill-at-built", 1),
-            ("kill-at-stored", 1),
-            ("kill-at-proposed", 1),
-            ("kill-at-evicting", 1),
-            ("kill-at-rewriting", 1),
-            ("kill-at-deleting", 1),
-            ("power-at-built", 1),
-            ("power-at-stored", 1),
-            ("power-at-proposed", 1),
-            ("power-at-evicting", 1),
-            ("power-at-rewriting", 1),
-            ("power-at-deleting", 1),
-            ("erase-during-rewrite", 1),
+        faults: archive_faults![
             ("segment-corrupt", 1),
             ("segment-deleted", 1),
             ("index-deleted", 1),
@@ -239,20 +248,7 @@ pub const ALL: &[Scenario] = &[
         about: "crashes at each step of sealing to a bucket that fails, hangs, is full or loses acknowledgments",
         disks: &[EXT4, XFS, FAULTY],
         clocks: &[],
-        faults: &[
-            ("kill-at-built", 1),
-            ("kill-at-stored", 1),
-            ("kill-at-proposed", 1),
-            ("kill-at-evicting", 1),
-            ("kill-at-rewriting", 1),
-            ("kill-at-deleting", 1),
-            ("power-at-built", 1),
-            ("power-at-stored", 1),
-            ("power-at-proposed", 1),
-            ("power-at-evicting", 1),
-            ("power-at-rewriting", 1),
-            ("power-at-deleting", 1),
-            ("erase-during-rewrite", 1),
+        faults: archive_faults![
             ("bucket-fails", 1),
             ("bucket-hangs", 1),
             ("bucket-full", 1),

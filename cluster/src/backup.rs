@@ -295,6 +295,10 @@ pub trait Part: Send + Sync + 'static {
     fn id(&self) -> u128;
     /// Returns whether the restore should include the key-value row that `shard`, `table` and `key` identify.
     fn has_row(&self, shard: ShardId, table: u8, key: &[u8]) -> bool;
+    /// Returns whether [`Self::has_row`] accepts every row, so that the restore does not have to copy each page to ask.
+    fn has_all_rows(&self) -> bool {
+        false
+    }
     /// Reads a shard's serialized state from `whole` and writes the selected subset to `part`, in the same format.
     ///
     /// # Errors
@@ -435,7 +439,7 @@ fn restore_shard(
         let mut state = snapshots.spool()?;
         while let Some((kind, body)) = pieces.read()? {
             match kind {
-                ROWS => match &part {
+                ROWS => match part.as_ref().filter(|part| !part.has_all_rows()) {
                     None => import(&body)?,
                     Some(part) => {
                         let belongs = |table, key: &[u8]| part.has_row(shard, table, key);

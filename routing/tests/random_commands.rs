@@ -3,12 +3,14 @@
 
 #[path = "random/parts.rs"]
 mod parts;
+#[path = "random/stored.rs"]
+mod stored;
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use routing::command::*;
-use routing::event::{ConversationChange, ConversationView, TenantEvent};
+use routing::event::{ClosedConversation, ConversationChange, ConversationView, Event, TenantEvent};
 use routing::features::FeatureState;
 use routing::feed::FeedItem;
 use routing::ids::*;
@@ -355,6 +357,8 @@ struct World {
     index: u64,
     now_ms: i64,
     applied: BTreeMap<&'static str, u32>,
+    /// The last record of each conversation that was evicted or imported.
+    stored: BTreeMap<ConversationId, ClosedConversation>,
 }
 
 impl World {
@@ -365,6 +369,7 @@ impl World {
             index: 0,
             now_ms: 1_000_000,
             applied: BTreeMap::new(),
+            stored: BTreeMap::new(),
         };
         world.state.enter(routing::command::VERSION);
         world.apply(
@@ -425,6 +430,14 @@ impl World {
                 .observe(&told.event)
                 .unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
         }
+        self.stored.extend(events.into_iter().filter_map(|event| {
+            let closed = match event.event {
+                Event::Archived { view, record, .. } => ClosedConversation { view: *view, record },
+                Event::Imported { closed, .. } => *closed?,
+                _ => return None,
+            };
+            Some((closed.view.conversation, closed))
+        }));
         invariants::check(&self.state).unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
         let tenant = self.state.tenant(TENANT).expect("the tenant");
         self.history

@@ -13,11 +13,12 @@ use anyhow::{Context, Result};
 use local_cluster::ledger::Side;
 use local_cluster::{LocalCluster, LocalOptions};
 use protocol::frames::{ClientFrame, RequestedPresence, web_chat};
-use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
+use protocol::token::Role;
 use routing::ids::TenantId;
 
 use super::connection::LoadConnection;
 use super::recorder::Recorder;
+use crate::access;
 
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
@@ -292,18 +293,7 @@ fn agent_name(number: usize) -> String {
 
 /// Issues a token for a customer or staff member of the benchmark tenant.
 pub(super) fn token(role: Role, subject: &str) -> Result<String> {
-    let grant = Grant {
-        tenant: TENANT,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
-        not_before_s: unix_now_s() - 60,
-        expires_at_s: unix_now_s() + 24 * 3_600,
-    };
-    Ok(issue_token(KID, &SigningKey::Hs256(SECRET.to_owned()), &grant)?)
+    access::token(TENANT, KID, SECRET, role, subject)
 }
 
 fn load_tenant(cluster: &LocalCluster, dir: &Path, places: &[Vec<usize>]) -> Result<()> {

@@ -234,14 +234,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let temporary = tempfile::tempdir()?;
     let place = args.place.place(temporary.path())?;
     let load_before = load_average();
-    let scenario = pairs::scenario(&pairs::Layout {
-        name: "channels",
-        about: "Inbound messages from a messaging provider",
-        nodes: 1,
-        tenants: 1,
-        conversations: 1,
-        supervisors: 0,
-    })?;
+    let scenario = pairs::minimal_scenario("channels", "Inbound messages from a messaging provider")?;
     let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let tenant = stage.tenants[0].id;

@@ -114,6 +114,18 @@ pub(super) struct Layout {
     pub supervisors: usize,
 }
 
+/// Builds the smallest scenario, for a mode that needs a tenant but creates its own traffic.
+pub(super) fn minimal_scenario(name: &'static str, about: &'static str) -> Result<Scenario> {
+    scenario(&Layout {
+        name,
+        about,
+        nodes: 1,
+        tenants: 1,
+        conversations: 1,
+        supervisors: 0,
+    })
+}
+
 /// Builds a scenario for `layout`, with one queue, one agent group and one customer group per node.
 pub(super) fn scenario(layout: &Layout) -> Result<Scenario> {
     let Layout {

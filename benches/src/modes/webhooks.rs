@@ -239,14 +239,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     let temporary = tempfile::tempdir()?;
     let place = args.place.place(temporary.path())?;
     let load_before = load_average();
-    let scenario = pairs::scenario(&pairs::Layout {
-        name: "webhooks",
-        about: "Webhook delivery to many receivers, two of them faulty",
-        nodes: 1,
-        tenants: 1,
-        conversations: 1,
-        supervisors: 0,
-    })?;
+    let scenario = pairs::minimal_scenario("webhooks", "Webhook delivery to many receivers, two of them faulty")?;
     let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;

@@ -10,12 +10,13 @@ use futures::{StreamExt, TryStreamExt};
 use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, TenantFile};
-use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
+use protocol::token::Role;
 use reqwest::{Method, StatusCode};
 use routing::ids::{QueueId, TenantId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::access::{self, RAISED_LIMITS};
 use crate::scenario::{Scenario, tenants};
 
 /// The number of tenant shards in a local cluster, not counting the metadata shard.
@@ -40,16 +41,6 @@ fn durability(nodes: u64) -> String {
          (sled) are synced before their log entries are purged; nodes communicate over TLS; no guarantees are relaxed"
     )
 }
-
-/// Extra node configuration that raises the connection and rate limits. All test clients connect from one address and
-/// would otherwise be throttled.
-const MORE: &str = "
-[limits]
-connections = 1000000
-connections_per_address = 1000000
-rate_per_principal = 1000000
-burst_per_principal = 1000000
-";
 
 /// The cluster that a test runs against.
 pub(crate) enum TargetCluster {
@@ -83,18 +74,7 @@ impl Tenant {
     ///
     /// Returns an error if the token cannot be signed.
     pub(crate) fn token(&self, role: Role, subject: &str) -> Result<String> {
-        let grant = Grant {
-            tenant: self.id,
-            role,
-            subject: subject.to_owned(),
-            audience: "kaiwa".to_owned(),
-            issuer: None,
-            origin: None,
-            attributes: Default::default(),
-            not_before_s: unix_now_s() - 60,
-            expires_at_s: unix_now_s() + 48 * 3_600,
-        };
-        Ok(issue_token(&self.kid, &SigningKey::Hs256(self.secret.clone()), &grant)?)
+        access::token(self.id, &self.kid, &self.secret, role, subject)
     }
 }
 
@@ -124,7 +104,7 @@ impl RunFixture {
     ///
     /// Returns an error if the local cluster fails to start or a tenant cannot be created.
     pub(crate) async fn set(place: &TargetCluster, scenario: &Scenario, nonce: u32) -> Result<Self> {
-        Self::with_config(place, scenario, nonce, MORE).await
+        Self::with_config(place, scenario, nonce, RAISED_LIMITS).await
     }
 
     /// Like [`Self::set`], but a local cluster's nodes get the TOML sections in `config` instead of raised limits.

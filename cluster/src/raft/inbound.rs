@@ -34,7 +34,7 @@ struct Lane {
 pub(crate) struct Inbound {
     shard: ShardId,
     raft: Raft,
-    snapshots: Arc<Receiver>,
+    pub(crate) snapshots: Arc<Receiver>,
     lanes: Mutex<BTreeMap<Caller, Lane>>,
     heartbeat_accepted: Arc<AtomicBool>,
     tasks: TaskTracker,

@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
 use routing::ids::TenantId;
 use runtime::error::EngineError;
+use tokio::sync::Notify;
 
 pub(crate) use self::inventory::Inventory;
 use self::job::Job;
@@ -57,6 +58,7 @@ struct Inner {
     /// Sealing on demand, which results in the shards that it covered.
     sealing: Job<Result<Vec<ShardId>, EngineError>>,
     scrubbing: Job<()>,
+    fetch_wanted: Notify,
 }
 
 /// Pauses a node's removal of rows and objects until it is dropped. See [`Archive::hold`].
@@ -86,6 +88,7 @@ impl Archive {
             status: Mutex::default(),
             sealing: Job::new(),
             scrubbing: Job::new(),
+            fetch_wanted: Notify::new(),
         }))
     }
 
@@ -263,6 +266,11 @@ impl Archive {
 
     pub(crate) fn scrubbing(&self) -> &Job<()> {
         &self.0.scrubbing
+    }
+
+    /// Returns the signal that makes the fetcher look for missing objects before its next tick.
+    pub(crate) fn fetch_wanted(&self) -> &Notify {
+        &self.0.fetch_wanted
     }
 
     /// Replaces a missing or corrupt object in the store with another copy.

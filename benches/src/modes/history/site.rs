@@ -7,13 +7,14 @@ use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
 use local_cluster::{LocalCluster, LocalOptions};
-use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
+use protocol::token::Role;
 use routing::ids::{Millis, TenantId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::api::{Api, Refusal, Response};
 use super::text::Transcript;
+use crate::access::{self, RAISED_LIMITS};
 
 /// The ID of the node that holds the history. There is only one, so all metrics are per replica.
 pub(super) const NODE: u64 = 1;
@@ -30,14 +31,6 @@ const SUPERVISOR: &str = "supervisor";
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
 const KID: &str = "bench-1";
 const HISTORY_FILE: &str = "history.json";
-/// All clients connect from one address, and would otherwise be throttled.
-const LIMITS: &str = "
-[limits]
-connections = 1000000
-connections_per_address = 1000000
-rate_per_principal = 1000000
-burst_per_principal = 1000000
-";
 
 /// The settings of a [`Site`].
 pub(super) struct SiteOptions {
@@ -107,7 +100,7 @@ impl Site {
         let archive = options.bucket.as_ref().map(|url| format!("[archive]\nurl = {url:?}\n"));
         let cluster = LocalCluster::start(LocalOptions {
             log: "warn".to_owned(),
-            more: format!("{LIMITS}{}", archive.unwrap_or_default()),
+            more: format!("{RAISED_LIMITS}{}", archive.unwrap_or_default()),
             ..LocalOptions::new(&options.binary, dir, 1)
         })
         .await?;
@@ -200,18 +193,7 @@ pub(super) fn customer_id(number: u64) -> String {
 }
 
 pub(super) fn token(role: Role, subject: &str) -> Result<String> {
-    let grant = Grant {
-        tenant: TENANT,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
-        not_before_s: unix_now_s() - 60,
-        expires_at_s: unix_now_s() + 24 * 3_600,
-    };
-    Ok(issue_token(KID, &SigningKey::Hs256(SECRET.to_owned()), &grant)?)
+    access::token(TENANT, KID, SECRET, role, subject)
 }
 
 pub(super) fn supervisor_token() -> Result<String> {

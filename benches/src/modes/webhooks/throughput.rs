@@ -81,14 +81,7 @@ pub(super) async fn measure(args: &WebhooksArgs, events: u64) -> Result<Finding>
     let temporary = tempfile::tempdir()?;
     let place = args.place.place(temporary.path())?;
     let load_before = load_average();
-    let scenario = pairs::scenario(&pairs::Layout {
-        name: "webhooks",
-        about: "Delivery of a backlog to one slow webhook receiver",
-        nodes: 1,
-        tenants: 1,
-        conversations: 1,
-        supervisors: 0,
-    })?;
+    let scenario = pairs::minimal_scenario("webhooks", "Delivery of a backlog to one slow webhook receiver")?;
     let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;

@@ -92,6 +92,8 @@ impl Replica {
         let purged = self.raft.trigger().purge_log(applied).await;
         purged.map_err(|error| error.to_string())?;
         in_background(inner, move || snapshots.keep_newest()).await?;
+        let discarded = self.inbound.snapshots.discard_up_to(applied).await;
+        discarded.map_err(|error| error.to_string())?;
         Ok((applied, is_complete))
     }
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ::archive::ArchiveError;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use routing::archive::{ArchiveObject, Catalog};
 use routing::ids::TenantId;
 use runtime::metrics;
@@ -16,6 +18,9 @@ use crate::engine::local_tenants::LocalTenant;
 
 /// How much longer to wait for a retry when only objects without any intact copy are left.
 const DAMAGE_RETRY_FACTOR: u32 = 12;
+/// The number of objects that are fetched at once, so that transferring, hashing and syncing overlap. It leaves one of
+/// the node's turns to copy free for a newly sealed object.
+const FETCHES_MAX: usize = 3;
 
 /// The last check of a tenant's objects.
 struct Check {
@@ -36,7 +41,8 @@ pub(super) async fn run(engine: Engine) {
     let mut checks: BTreeMap<TenantId, Check> = BTreeMap::new();
     report(&engine);
     loop {
-        tokio::time::sleep(TICK).await;
+        // A timeout is the regular tick.
+        let _ = tokio::time::timeout(TICK, engine.archive().fetch_wanted().notified()).await;
         let (mut previous, mut has_changed) = (std::mem::take(&mut checks), false);
         for tenant in engine.local_tenants() {
             let (last, suspicions) = (previous.remove(&tenant.id), engine.archive().inventory().suspicions());
@@ -104,17 +110,25 @@ impl Check {
         // A node that gives up its copies waits for these pending bytes, so report them before a fetch can stall.
         report(engine);
         let (mut is_complete, mut reported) = (true, Instant::now());
-        for object in tenant.catalog.iter() {
-            if archive.inventory().is_stored(tenant.id, object.id) {
-                continue;
+        let (mut objects, mut running) = (tenant.catalog.iter(), FuturesUnordered::new());
+        loop {
+            for object in objects.by_ref() {
+                if !archive.inventory().is_stored(tenant.id, object.id) {
+                    running.push(verify_or_repair(engine, tenant, object));
+                }
+                if running.len() == FETCHES_MAX {
+                    break;
+                }
             }
-            is_complete &= verify_or_repair(engine, tenant, object).await?;
+            let Some(is_intact) = running.next().await else {
+                return Ok(is_complete);
+            };
+            is_complete &= is_intact?;
             if reported.elapsed() > TICK {
                 report(engine);
                 reported = Instant::now();
             }
         }
-        Ok(is_complete)
     }
 }
 

@@ -88,6 +88,9 @@ impl CatchUp for NodeService {
                 .filter(|object| archive.inventory().is_pending(tenant, object.id));
             bytes += pending.map(|object| object.bytes).sum::<u64>();
         }
+        if bytes > 0 {
+            archive.fetch_wanted().notify_one();
+        }
         bytes
     }
 }

@@ -45,6 +45,10 @@ impl Part for AllTenants {
         true
     }
 
+    fn has_all_rows(&self) -> bool {
+        true
+    }
+
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
         if shard == METADATA_SHARD {
             return metadata::write_without_sessions(whole, part);

@@ -85,6 +85,16 @@ impl Receiver {
         Some(pack(shard, &answer))
     }
 
+    /// Discards a partly received snapshot that the log has overtaken. No sender will continue it, and it may hold data
+    /// that was erased by an entry up to `applied`.
+    pub(crate) async fn discard_up_to(self: &Arc<Self>, applied: u64) -> io::Result<()> {
+        self.locked(move |_, slot| {
+            drop(slot.take_if(|incoming| incoming.index <= applied));
+            Ok(())
+        })
+        .await
+    }
+
     /// Runs `step` on a blocking thread with exclusive access to the incoming transfer.
     async fn locked<T: Send + 'static>(
         self: &Arc<Self>,
@@ -215,5 +225,58 @@ impl Receiver {
             .await
             .map_err(io::Error::other)?;
         Ok(TransferResponse::Installed(response))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+    use crate::state_machine::SnapshotWriter;
+    use crate::storage::LogPosition;
+    use crate::storage::simulated::{DiskBehavior, SimulatedDisk};
+
+    /// Has no snapshots, and spools to nowhere.
+    struct NoFiles;
+
+    impl Spool for io::Sink {
+        fn read(&mut self) -> io::Result<Box<dyn Read + '_>> {
+            Ok(Box::new(io::empty()))
+        }
+    }
+
+    impl SnapshotFiles for NoFiles {
+        fn publish(&self, _: LogPosition, _: u64, _: SnapshotWriter) -> io::Result<()> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn newest(&self) -> io::Result<Option<LogPosition>> {
+            Ok(None)
+        }
+
+        fn open(&self, _: LogPosition) -> io::Result<Box<dyn Read + Send>> {
+            Err(io::ErrorKind::NotFound.into())
+        }
+
+        fn spool(&self) -> io::Result<Box<dyn Spool>> {
+            Ok(Box::new(io::sink()))
+        }
+    }
+
+    #[tokio::test]
+    async fn partial_snapshot_is_kept_until_the_log_overtakes_it() {
+        let rows = Arc::new(SimulatedDisk::new(0, DiskBehavior::default()).open_rows());
+        let receiver = Arc::new(Receiver::new(ShardId(1), rows, Arc::new(NoFiles), Blocking::Inline));
+        let id = TransferId {
+            sender: NodeId(1),
+            term: 1,
+            number: 0,
+        };
+        receiver.begin(&mut receiver.incoming.lock(), id, 10).unwrap();
+        receiver.discard_up_to(9).await.unwrap();
+        assert!(receiver.incoming.lock().is_some());
+        receiver.discard_up_to(10).await.unwrap();
+        assert!(receiver.incoming.lock().is_none());
     }
 }

@@ -209,7 +209,7 @@ pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
 /// (one day).
 pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
 /// The number of recent items of an agent's event stream that are retained for clients that reconnect.
-pub const AGENT_STREAM_WINDOW: usize = 256;
+pub const AGENT_STREAM_WINDOW: usize = 64;
 /// The maximum number of top candidates that a routing explanation lists.
 pub const EXPLAINED_CANDIDATES: usize = 5;
 /// The maximum number of agents who can be temporarily excluded from one conversation, for example after declining it.

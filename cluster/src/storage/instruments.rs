@@ -22,3 +22,8 @@ pub(super) fn failed(op: &'static str, error: &io::Error) {
 pub(super) fn corruption(file: &'static str) {
     metrics::counter!("kaiwa_storage_corruptions_total", "file" => file).increment(1);
 }
+
+/// Sets the gauge that tells whether a compaction of the row store is due or running.
+pub(super) fn compaction_pending(is_pending: bool) {
+    metrics::gauge!("kaiwa_storage_compaction_pending").set(f64::from(u8::from(is_pending)));
+}

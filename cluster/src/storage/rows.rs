@@ -12,26 +12,32 @@
 //!
 //! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
 //! kept small and segments large, because sled's blob files are never synced.
+//!
+//! Compaction moves sled's content to a compressed base file, so that sled holds only the recent changes.
 
+mod base;
+mod compaction;
+mod database;
 mod evict;
 mod opening;
 mod reopen;
 mod write_batch;
 mod writer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io;
-use std::ops::Bound;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
+use sled::IVec;
 
+use self::database::{Change, Database, prefix_end, run_sled};
 pub(crate) use self::reopen::ReopenedRows;
 use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
@@ -46,6 +52,7 @@ use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 pub struct SledRows {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
+    compactor: Option<JoinHandle<()>>,
     /// The directory lock, held while the store is open.
     _lock: File,
 }
@@ -71,12 +78,14 @@ pub enum RowsOpened {
 }
 
 struct Shared {
-    db: sled::Db,
-    /// A second descriptor for sled's data file, used for fdatasync.
-    file: File,
+    folder: PathBuf,
+    /// The current generation. It is replaced only while `writing` is held.
+    database: RwLock<Arc<Database>>,
     queue: Mutex<Queue>,
-    /// Held while a batch is applied to sled, so that an eviction sees no row change under it.
-    writing: Mutex<()>,
+    /// Held while changes are applied, so that an eviction sees no row change under it and a compaction misses none.
+    writing: Mutex<Writing>,
+    /// Tells the compaction thread to stop.
+    is_closing: AtomicBool,
     /// Read-locked throughout a write, so that each write either precedes a pin or is seen by it.
     pins: RwLock<Pins>,
     /// Signals that the writer has work or should stop.
@@ -89,6 +98,29 @@ struct Shared {
     synced: Condvar,
     durable: RwLock<BTreeMap<ShardId, u64>>,
     fail_stop: FailStop,
+}
+
+/// Applies changes, and tracks them for compaction.
+#[derive(Default)]
+struct Writing {
+    /// The number of keys that changed since the compaction thread last checked.
+    changed_keys: usize,
+    /// The changed keys that a running compaction has yet to copy.
+    recorded: Option<BTreeSet<IVec>>,
+}
+
+impl Writing {
+    /// Applies changes atomically. `db` must have been obtained after the lock.
+    fn apply(&mut self, db: &Database, changes: Vec<Change>) -> sled::Result<()> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.changed_keys += changes.len();
+        if let Some(recorded) = &mut self.recorded {
+            recorded.extend(changes.iter().map(|(key, _)| key.clone()));
+        }
+        db.apply(changes)
+    }
 }
 
 #[derive(Default)]
@@ -189,11 +221,26 @@ impl Shared {
         first
     }
 
+    fn database(&self) -> Arc<Database> {
+        self.database.read().clone()
+    }
+
     /// Runs a sled operation. If it fails or panics, the store rejects all further requests.
-    fn with_sled<T>(&self, op: &'static str, act: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
+    fn guarded<T>(&self, op: &'static str, act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
         self.fail_stop.check()?;
-        let result = run_sled(|| act(&self.db));
-        result.map_err(|error| self.fail(op, &error))
+        run_sled(act).map_err(|error| self.fail(op, &error))
+    }
+
+    /// Works like [`Self::guarded`] on the current generation.
+    fn with_sled<T>(&self, op: &'static str, act: impl FnOnce(&Database) -> sled::Result<T>) -> io::Result<T> {
+        let db = self.database();
+        self.guarded(op, || act(&db))
+    }
+
+    /// Applies changes atomically, bypassing the queue.
+    fn apply(&self, op: &'static str, changes: Vec<Change>) -> io::Result<()> {
+        let mut writing = self.writing.lock();
+        self.with_sled(op, |db| writing.apply(db, changes))
     }
 
     /// Queues a write for the writer thread, blocking while the queue is full. Skips the write if the shard has already
@@ -283,8 +330,10 @@ impl Shared {
     fn sync_now(&self) -> io::Result<()> {
         let applied = self.queue.lock().applied_written.clone();
         let started = Instant::now();
-        self.with_sled("kv_flush", |db| db.flush())?;
-        self.file.sync_data().map_err(|error| self.fail("kv_sync", &error))?;
+        // A generation that replaces this one already holds these writes durably.
+        let db = self.database();
+        self.guarded("kv_flush", || db.flush())?;
+        db.file.sync_data().map_err(|error| self.fail("kv_sync", &error))?;
         instruments::record_fsync("kv", started.elapsed());
         *self.durable.write() = applied;
         Ok(())
@@ -338,11 +387,11 @@ impl Shared {
         let damage = self.with_sled(op, |db| {
             // A run that starts before the range may extend into it.
             let before = if rows_codec::is_in_run(from) {
-                run_before(db, from)?
+                db.run_before(from)?
             } else {
                 None
             };
-            for row in db.range(before.as_ref().map_or(from, |(first, _)| first)..until) {
+            for row in db.range(before.as_deref().unwrap_or(from), Some(until)) {
                 let (key, kept) = row?;
                 match rows_codec::each_row(&key, &kept, &mut take) {
                     Ok(false) => break,
@@ -357,27 +406,6 @@ impl Shared {
 
     fn damaged(&self, error: io::Error) -> io::Error {
         self.fail("kv_read", &error)
-    }
-}
-
-/// Returns the last run (consecutive rows stored as one value) that starts at or before `key` in the same table.
-fn run_before(db: &sled::Db, key: &[u8]) -> sled::Result<Option<(sled::IVec, sled::IVec)>> {
-    db.range(&key[..5]..=key).next_back().transpose()
-}
-
-/// Runs a sled operation and converts its errors to I/O errors. Also catches panics, which damaged files can cause.
-fn run_sled<T>(act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
-    match catch_unwind(AssertUnwindSafe(act)) {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(sled::Error::Io(error))) => Err(error),
-        Ok(Err(error)) => Err(rows_codec::damaged(&format!("sled: {error}"))),
-        Err(panic) => {
-            let text = panic.downcast_ref::<String>().map(String::as_str);
-            let text = text
-                .or_else(|| panic.downcast_ref::<&str>().copied())
-                .unwrap_or("no message");
-            Err(rows_codec::damaged(&format!("sled panicked: {text}")))
-        }
     }
 }
 
@@ -472,12 +500,12 @@ impl RowStore for SledRows {
             return Ok((ExportPage::new(after, up_to).finish(), None));
         }
         let start = cursor.unwrap_or_else(|| rows_codec::row_key(shard, 0, &[]));
-        let end = rows_codec::shard_end(shard).map_or(Bound::Unbounded, |end| Bound::Excluded(end.to_vec()));
+        let end = prefix_end(&rows_codec::applied_key(shard));
         let mut page = ExportPage::new(after, up_to);
         let mut looked_at = 0;
         let mut damage = None;
         let next = self.shared.with_sled("kv_export", |db| {
-            for row in db.range((Bound::Included(start), end)) {
+            for row in db.range(&start, end.as_deref()) {
                 let (key, stored) = row?;
                 if page.len() >= max_bytes || looked_at == limits::ROWS_EXPORT_SCAN_MAX {
                     return Ok(Some(key.to_vec()));
@@ -559,7 +587,8 @@ impl RowStore for SledRows {
             .fail(Some(shard), "the replica was removed or rebuilt");
         shared.wait_until_written()?;
         // Remove the index first. Rows without an index are harmless, but an index without its rows is not.
-        shared.with_sled("kv_clear", |db| db.remove(rows_codec::applied_key(shard)))?;
+        let prefix = rows_codec::applied_key(shard);
+        shared.apply("kv_clear", vec![(IVec::from(&prefix[..]), None)])?;
         {
             let mut queue = shared.queue.lock();
             queue.applied_queued.remove(&shard);
@@ -567,24 +596,8 @@ impl RowStore for SledRows {
             queue.newest_row.remove(&shard);
         }
         shared.sync()?;
-        loop {
-            let removed = shared.with_sled("kv_clear", |db| {
-                let mut batch = sled::Batch::default();
-                let mut count = 0;
-                for key in db
-                    .scan_prefix(rows_codec::applied_key(shard))
-                    .keys()
-                    .take(limits::ROWS_BATCH_MAX)
-                {
-                    batch.remove(key?);
-                    count += 1;
-                }
-                writer::apply(db, batch, count).map(|()| count)
-            })?;
-            if removed == 0 {
-                return shared.sync();
-            }
-        }
+        evict::remove_range(shared, "kv_clear", &prefix, prefix_end(&prefix).as_deref(), 0)?;
+        shared.sync()
     }
 
     fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()> {
@@ -592,54 +605,15 @@ impl RowStore for SledRows {
             rows_codec::row_key(shard, table, from),
             rows_codec::row_key(shard, table, until),
         );
-        loop {
-            let forgotten = self.shared.with_sled("kv_erase", |db| {
-                let (mut batch, mut count) = (sled::Batch::default(), 0);
-                // A run ends where the next one starts. Keep the last run, which may extend past the range.
-                let mut runs = db.range(from.clone()..until.clone()).keys();
-                let mut run = runs.next().transpose()?;
-                while let (Some(first), Some(next)) = (run, runs.next().transpose()?) {
-                    batch.remove(first);
-                    count += 1;
-                    if count == limits::ROWS_BATCH_MAX / limits::ROWS_RUN_TYPICAL {
-                        break;
-                    }
-                    run = Some(next);
-                }
-                writer::apply(db, batch, count).map(|()| count)
-            })?;
-            if forgotten == 0 {
-                return Ok(());
-            }
-        }
+        // A run ends where the next one starts. Keep the last run, which may extend past the range.
+        evict::remove_range(&self.shared, "kv_erase", &from, Some(until.as_slice()), 1).map(drop)
     }
 
     fn remove_prefix(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<usize> {
         // Rows that are still queued would otherwise reach sled after the deletion.
         self.shared.wait_until_written()?;
         let prefix = rows_codec::row_key(shard, table, prefix);
-        let mut total = 0;
-        loop {
-            let removed = self.shared.with_sled("kv_erase", |db| {
-                let (mut batch, mut count) = (sled::Batch::default(), 0);
-                for key in db
-                    .scan_prefix(&prefix)
-                    .keys()
-                    .take(limits::ROWS_BATCH_MAX / limits::ROWS_RUN_TYPICAL)
-                {
-                    batch.remove(key?);
-                    count += 1;
-                }
-                if count > 0 {
-                    writer::apply(db, batch, count)?;
-                }
-                Ok(count)
-            })?;
-            if removed == 0 {
-                return Ok(total);
-            }
-            total += removed;
-        }
+        evict::remove_range(&self.shared, "kv_erase", &prefix, prefix_end(&prefix).as_deref(), 0)
     }
 
     fn versions(
@@ -669,7 +643,7 @@ impl RowStore for SledRows {
     }
 
     fn bytes(&self) -> u64 {
-        self.shared.with_sled("kv_size", |db| db.size_on_disk()).unwrap_or(0)
+        self.shared.with_sled("kv_size", Database::bytes).unwrap_or(0)
     }
 
     fn check(&self) -> io::Result<()> {
@@ -684,6 +658,11 @@ impl Drop for SledRows {
         self.shared.queue.lock().is_closing = true;
         self.shared.work.notify_all();
         self.shared.hurry.notify_all();
+        self.shared.is_closing.store(true, Ordering::Relaxed);
+        if let Some(compactor) = self.compactor.take() {
+            compactor.thread().unpark();
+            let _ = compactor.join();
+        }
         if let Some(writer) = self.writer.take() {
             // Any panic in sled has already been caught and reported.
             let _ = writer.join();

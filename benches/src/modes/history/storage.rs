@@ -28,7 +28,7 @@ pub(super) async fn has_archive(site: &Site) -> Result<bool> {
     }
 }
 
-/// Waits until the history is in its long-term form: evicted, sealed, removed from the rows, and indexed.
+/// Waits until the history is in its long-term form: evicted, sealed, removed from the rows, compacted and indexed.
 pub(super) async fn settle(site: &Site) -> Result<()> {
     if !has_archive(site).await? {
         tokio::time::sleep(QUIET).await;
@@ -45,12 +45,14 @@ pub(super) async fn settle(site: &Site) -> Result<()> {
         let node = items(&status, "nodes").first().context("the archive has no status")?;
         let metrics = site.get_admin("/metrics").await?.body;
         let metrics = Scrape::parse(metrics.as_str().unwrap_or_default());
+        let is_compacted = metrics.sum("kaiwa_storage_compaction_pending", "") < 1.0;
         let progress = Some((
+            is_compacted,
             node["bytes"].as_u64(),
             metrics.sum("kaiwa_archive_rows_removed_total", ""),
         ));
         let is_unchanged = std::mem::replace(&mut previous, progress) == progress;
-        Ok(is_unchanged && node["unsealed_conversations"].as_u64() == Some(0))
+        Ok(is_unchanged && is_compacted && node["unsealed_conversations"].as_u64() == Some(0))
     })
     .await?;
     wait_for_index(&site.admin, site.cluster.admin_key()).await

@@ -168,11 +168,20 @@ fn place(data: &Path, target: Target) -> Result<(PathBuf, Range<u64>)> {
             let path = newest_first(data, &dir, "snapshot")?.into_iter().next();
             whole(data, path.context("the shard has no snapshot")?)?
         }
-        Target::Rows => whole(data, "rows/sled/db".into())?,
+        Target::Rows => whole(data, rows_file(data))?,
         Target::Identity => whole(data, "identity".into())?,
     };
     ensure!(!range.is_empty(), "{} is empty", path.display());
     Ok((path, range))
+}
+
+/// Returns the path of sled's data file, which moves with every compaction.
+fn rows_file(data: &Path) -> PathBuf {
+    let generation = fs::read_to_string(data.join("rows/rows-created")).unwrap_or_default();
+    match generation.as_str() {
+        "" | "0" => "rows/sled/db".into(),
+        generation => format!("rows/sled-{generation}/db").into(),
+    }
 }
 
 fn log_records(data: &Path, shard: u32) -> Result<(PathBuf, Range<u64>)> {

@@ -2,8 +2,11 @@
 
 use std::io;
 
+use sled::IVec;
+
 use super::super::{Eviction, rows_codec};
-use super::{Shared, writer};
+use super::Shared;
+use super::database::{Change, prefix_end};
 use crate::limits;
 use crate::state_machine::{RESERVED_TABLE, ShardId};
 
@@ -17,16 +20,15 @@ pub(super) fn evict(shared: &Shared, shard: ShardId, evictions: &[Eviction]) -> 
     let (mut rest, mut resume_at, mut total) = (evictions, None::<Vec<u8>>, 0);
     while !rest.is_empty() {
         // Without the lock, the writer could replace a row between the check of its index and its deletion.
-        let writing = shared.writing.lock();
+        let mut writing = shared.writing.lock();
         total += shared.with_sled("kv_erase", |db| {
-            let (mut batch, mut removed, mut visited) = (sled::Batch::default(), 0, 0);
+            let (mut changes, mut visited) = (Vec::<Change>::new(), 0);
             'step: while let Some((eviction, later)) = rest.split_first() {
                 let prefix = rows_codec::row_key(shard, eviction.table, &eviction.prefix);
-                for row in db.range(resume_at.take().unwrap_or_else(|| prefix.clone())..) {
+                let until = prefix_end(&prefix);
+                let from = resume_at.take().unwrap_or(prefix);
+                for row in db.range(&from, until.as_deref()) {
                     let (key, stored) = row?;
-                    if !key.starts_with(&prefix) {
-                        break;
-                    }
                     if visited >= STEP_KEYS {
                         resume_at = Some(key.to_vec());
                         break 'step;
@@ -34,8 +36,7 @@ pub(super) fn evict(shared: &Shared, shard: ShardId, evictions: &[Eviction]) -> 
                     visited += 1;
                     let is_old = |_: &[u8], row: &[u8]| Ok(rows_codec::read_row(row)?.0 <= eviction.up_to_index);
                     if rows_codec::each_row(&key, &stored, is_old)? {
-                        batch.remove(key);
-                        removed += 1;
+                        changes.push((key, None));
                     }
                 }
                 rest = later;
@@ -44,14 +45,37 @@ pub(super) fn evict(shared: &Shared, shard: ShardId, evictions: &[Eviction]) -> 
                     break;
                 }
             }
-            if removed > 0 {
-                writer::apply(db, batch, removed)?;
-            }
-            Ok(removed)
+            let removed = changes.len();
+            writing.apply(db, changes).map(|()| removed)
         })?;
         parking_lot::MutexGuard::unlock_fair(writing);
     }
     Ok(total)
+}
+
+/// Removes the keys from `from` up to but not including `until`, except for the last `spared` ones. Returns how many
+/// it removed.
+pub(super) fn remove_range(
+    shared: &Shared,
+    op: &'static str,
+    from: &[u8],
+    until: Option<&[u8]>,
+    spared: usize,
+) -> io::Result<usize> {
+    let (mut from, mut total) = (from.to_vec(), 0);
+    loop {
+        let mut changes: Vec<Change> = shared.with_sled(op, |db| {
+            let rows = db.range(&from, until).take(STEP_KEYS + spared);
+            rows.map(|row| row.map(|(key, _)| (key, None))).collect()
+        })?;
+        changes.truncate(changes.len().saturating_sub(spared));
+        let Some((last, _)) = changes.last() else {
+            return Ok(total);
+        };
+        from = last.to_vec();
+        total += changes.len();
+        shared.apply(op, changes)?;
+    }
 }
 
 /// Implements [`RowStore::discard_after`](super::RowStore::discard_after).
@@ -60,7 +84,8 @@ pub(super) fn discard_after(shared: &Shared, shard: ShardId, index: u64) -> io::
     let prefix = rows_codec::applied_key(shard);
     // The index goes first. Rows without an index are harmless, but an index without its rows is not.
     if shared.queue.lock().applied_written.get(&shard) > Some(&index) {
-        shared.with_sled("kv_write", |db| db.insert(prefix, &index.to_be_bytes()))?;
+        let value = IVec::from(&index.to_be_bytes()[..]);
+        shared.apply("kv_write", vec![(IVec::from(&prefix[..]), Some(value))])?;
         {
             let mut queue = shared.queue.lock();
             queue.applied_queued.insert(shard, index);
@@ -68,34 +93,26 @@ pub(super) fn discard_after(shared: &Shared, shard: ShardId, index: u64) -> io::
         }
         shared.sync()?;
     }
-    let mut next = Some(rows_codec::row_key(shard, 0, &[]));
+    let (mut next, until) = (Some(rows_codec::row_key(shard, 0, &[])), prefix_end(&prefix));
     while let Some(from) = next.take() {
+        let mut changes: Vec<Change> = Vec::new();
         next = shared.with_sled("kv_erase", |db| {
-            let (mut batch, mut changed, mut resume_at) = (sled::Batch::default(), 0, None);
-            for row in db.range(from..) {
+            for row in db.range(&from, until.as_deref()) {
                 let (key, stored) = row?;
-                if !key.starts_with(&prefix) {
-                    break;
-                }
-                if changed == STEP_KEYS {
-                    resume_at = Some(key.to_vec());
-                    break;
+                if changes.len() == STEP_KEYS {
+                    return Ok(Some(key.to_vec()));
                 }
                 let kept = rows_up_to(&key, &stored, index)?;
                 // The record of an interrupted transfer describes rows that are discarded here.
                 if kept.is_empty() || key.get(4) == Some(&RESERVED_TABLE) {
-                    batch.remove(key);
-                    changed += 1;
+                    changes.push((key, None));
                 } else if kept.len() < stored.len() {
-                    batch.insert(key, kept);
-                    changed += 1;
+                    changes.push((key, Some(IVec::from(kept))));
                 }
             }
-            if changed > 0 {
-                writer::apply(db, batch, changed)?;
-            }
-            Ok(resume_at)
+            Ok(None)
         })?;
+        shared.apply("kv_erase", changes)?;
     }
     shared.sync()
 }

@@ -182,8 +182,8 @@ fn runs_read_like_rows() {
     rows.barrier(SHARD, index).unwrap();
     let kept = rows
         .shared
-        .db
-        .range([0, 0, 0, 3, TABLE]..[0, 0, 0, 3, TABLE + 1])
+        .database()
+        .range(&[0, 0, 0, 3, TABLE], Some(&[0, 0, 0, 3, TABLE + 1][..]))
         .count();
     assert!(kept * 3 < model.len(), "{kept} runs of {} rows", model.len());
     let replica = open(other.path());

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use sled::IVec;
+
 use super::super::rows_codec;
+use super::database::Change;
 use super::{Shared, WriteBatch};
 use crate::limits;
 use crate::scheduling::yield_to_foreground;
@@ -14,20 +17,17 @@ pub(super) fn run(shared: &Arc<Shared>) {
     yield_to_foreground(limits::ROWS_WRITER_NICE);
     let mut unsynced_bytes = 0;
     while let Some(write_batch) = next_batch(shared) {
-        let mut batch = sled::Batch::default();
-        let mut rows = 0;
-        for (key, kept) in write_batch.reaching(&[]) {
-            batch.insert(key, kept);
-            rows += 1;
-        }
+        let rows = write_batch.reaching(&[]);
+        let mut changes: Vec<Change> = rows
+            .map(|(key, kept)| (IVec::from(key), Some(IVec::from(kept))))
+            .collect();
         for (shard, index) in &write_batch.applied {
-            batch.insert(&rows_codec::applied_key(*shard), &index.to_be_bytes());
+            let (key, index) = (rows_codec::applied_key(*shard), index.to_be_bytes());
+            changes.push((IVec::from(&key[..]), Some(IVec::from(&index[..]))));
         }
-        let writing = shared.writing.lock();
-        if shared.with_sled("kv_write", |db| apply(db, batch, rows)).is_err() {
+        if shared.apply("kv_write", changes).is_err() {
             return;
         }
-        drop(writing);
         finish(shared, &write_batch);
         // One large sync before a snapshot would delay the log's flushes, which share the disk.
         unsynced_bytes += write_batch.bytes;
@@ -38,15 +38,6 @@ pub(super) fn run(shared: &Arc<Shared>) {
             }
         }
     }
-}
-
-/// Applies a batch of at most `rows` rows, then performs dummy reads so that sled frees memory.
-///
-/// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads, each
-/// row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
-pub(super) fn apply(db: &sled::Db, batch: sled::Batch, rows: usize) -> sled::Result<()> {
-    db.apply_batch(batch)?;
-    (0..rows.max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| db.contains_key(b"").map(drop))
 }
 
 /// Returns the oldest batch once it is full or has waited long enough, or `None` when the store is closed and drained.

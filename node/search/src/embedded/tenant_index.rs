@@ -144,7 +144,7 @@ impl TenantIndex {
         policy.set_level_log_size(2.0);
         policy.set_min_num_segments(6);
         policy.set_max_docs_before_merge(500_000);
-        policy.set_del_docs_ratio_before_merge(0.5);
+        policy.set_del_docs_ratio_before_merge(0.25);
         writer.set_merge_policy(Box::new(policy));
 
         // A new writer reuses the last commit's operation number, so a merge would take a first deletion as committed.

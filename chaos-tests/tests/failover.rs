@@ -86,12 +86,18 @@ async fn assert_documented_metrics_exported(world: &World) -> Result<()> {
     );
     let missing: Vec<&str> = names
         .into_iter()
-        // Gauges without a value are not exported. Wait estimates need more time, and this test has no webhooks.
+        // Gauges without a value are not exported. Wait estimates need more time, and this test has no webhooks, no
+        // analytics export and no replica that needs a snapshot.
         .filter(|name| {
             ![
                 "kaiwa_estimate_coverage_ratio",
                 "kaiwa_webhook_lag_seconds",
                 "kaiwa_stream_lag_seconds",
+                "kaiwa_analytics_export_lag_seconds",
+                "kaiwa_analytics_exports_total",
+                "kaiwa_raft_catch_up_sent_bytes_total",
+                "kaiwa_raft_catch_up_resumptions_total",
+                "kaiwa_raft_log_holds_abandoned_total",
             ]
             .contains(name)
         })

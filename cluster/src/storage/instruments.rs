@@ -23,7 +23,9 @@ pub(super) fn corruption(file: &'static str) {
     metrics::counter!("kaiwa_storage_corruptions_total", "file" => file).increment(1);
 }
 
-/// Sets the gauge that tells whether a compaction of the row store is due or running.
-pub(super) fn compaction_pending(is_pending: bool) {
+/// Sets the gauges that tell whether a compaction of the row store is due or running, and whether its last attempt
+/// failed.
+pub(super) fn compaction(is_pending: bool, is_failing: bool) {
+    metrics::gauge!("kaiwa_storage_compaction_failing").set(f64::from(u8::from(is_failing)));
     metrics::gauge!("kaiwa_storage_compaction_pending").set(f64::from(u8::from(is_pending)));
 }

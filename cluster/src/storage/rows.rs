@@ -24,7 +24,7 @@ mod reopen;
 mod write_batch;
 mod writer;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -100,13 +100,13 @@ struct Shared {
     fail_stop: FailStop,
 }
 
-/// Applies changes, and tracks them for compaction.
+/// Applies changes to the current generation and, during a compaction, to the next one.
 #[derive(Default)]
 struct Writing {
     /// The number of keys that changed since the compaction thread last checked.
     changed_keys: usize,
-    /// The changed keys that a running compaction has yet to copy.
-    recorded: Option<BTreeSet<IVec>>,
+    /// The generation that a running compaction is building, or the error with which a change to it failed.
+    next: Option<io::Result<Arc<Database>>>,
 }
 
 impl Writing {
@@ -116,8 +116,10 @@ impl Writing {
             return Ok(());
         }
         self.changed_keys += changes.len();
-        if let Some(recorded) = &mut self.recorded {
-            recorded.extend(changes.iter().map(|(key, _)| key.clone()));
+        if let Some(Ok(next)) = &self.next
+            && let Err(error) = run_sled(|| next.apply_early(&changes))
+        {
+            self.next = Some(Err(error));
         }
         db.apply(changes)
     }

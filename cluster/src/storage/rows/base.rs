@@ -1,12 +1,13 @@
 //! The base file: an immutable, sorted and compressed copy of the database as of its last compaction.
 //!
 //! ```text
-//!   file     blocks, index, offset of the index (8), checksum of the index (8)
+//!   file     blocks, index, offset of the index (8), checksum of the offset (8), checksum of the index (8)
 //!   block    a zstd frame of: key length (4), key, value length (4), value, ...
 //!   index    for each block: key length (4), first key, stored length (4), original length (4), checksum (8)
 //! ```
 //!
-//! Sizes are in bytes, and all numbers are big-endian. Only the index and a few blocks are kept in memory.
+//! Sizes are in bytes, and all numbers are big-endian. Only a few blocks and the index are kept in memory.
+//! The index takes about 0.3% of the size of the uncompressed rows.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -28,7 +29,7 @@ use crate::limits;
 const BLOCK_BYTES: usize = 32 << 10;
 const CACHED_BLOCKS: usize = 64;
 const ZSTD_LEVEL: i32 = 3;
-const TRAILER_BYTES: u64 = 16;
+const TRAILER_BYTES: u64 = 24;
 /// The extension of a marker file that makes the next opening verify every block.
 const SUSPECT_EXTENSION: &str = "suspect";
 
@@ -117,21 +118,29 @@ fn parse_index(mut bytes: &[u8]) -> Option<Vec<BlockLocation>> {
     Some(index)
 }
 
+fn damage_in(path: &Path, what: &str) -> io::Error {
+    damaged(&format!("the row store's base file {} {what}", path.display()))
+}
+
 impl Base {
     /// Opens a base file. Returns an `InvalidData` error if it is missing or damaged.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file = match durable_file::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(damaged("the row store's base file is missing"));
+                return Err(damage_in(path, "is missing"));
             }
             opened => opened?,
         };
-        let invalid = || damaged("the index of the row store's base file is invalid");
+        let invalid = || damage_in(path, "has an invalid index");
         let bytes = file.metadata()?.len();
         let index_end = bytes.checked_sub(TRAILER_BYTES).ok_or_else(invalid)?;
-        let (mut offset, mut checksum) = ([0; 8], [0; 8]);
-        file.read_exact_at(&mut offset, index_end)?;
-        file.read_exact_at(&mut checksum, index_end + 8)?;
+        let mut trailer = [[0_u8; 8]; 3];
+        file.read_exact_at(trailer.as_flattened_mut(), index_end)?;
+        let [offset, offset_checksum, checksum] = trailer;
+        // A damaged offset must not decide how much memory is allocated.
+        if xxh3_64(&offset) != u64::from_be_bytes(offset_checksum) {
+            return Err(invalid());
+        }
         let offset = u64::from_be_bytes(offset);
         let mut index = vec![0; index_end.checked_sub(offset).ok_or_else(invalid)? as usize];
         file.read_exact_at(&mut index, offset)?;
@@ -166,10 +175,11 @@ impl Base {
         if xxh3_64(&stored) != location.checksum {
             // Without the marker, the node would start again and stop at the same block.
             let _ = fs::write(self.path.with_extension(SUSPECT_EXTENSION), b"");
-            return Err(damaged("a block of the row store's base file has an invalid checksum"));
+            let what = format!("has an invalid checksum in the block at byte {}", location.offset);
+            return Err(damage_in(&self.path, &what));
         }
         let bytes = zstd::bulk::decompress(&stored, location.original_len as usize)?;
-        Block::parse(bytes).ok_or_else(|| damaged("a block of the row store's base file is truncated"))
+        Block::parse(bytes).ok_or_else(|| damage_in(&self.path, "has a truncated block"))
     }
 
     fn block(&self, number: usize) -> io::Result<Arc<Block>> {
@@ -245,6 +255,7 @@ pub(super) struct BaseWriter {
     file: File,
     compressor: Compressor<'static>,
     block: Vec<u8>,
+    last_key: Vec<u8>,
     index: Vec<u8>,
     written: u64,
     unsynced: usize,
@@ -256,14 +267,21 @@ impl BaseWriter {
             file: File::create(path)?,
             compressor: Compressor::new(ZSTD_LEVEL)?,
             block: Vec::new(),
+            last_key: Vec::new(),
             index: Vec::new(),
             written: 0,
             unsynced: 0,
         })
     }
 
-    /// Appends a pair. Keys must be in ascending order.
+    /// Appends a pair. Keys must be in ascending order and not empty.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        // Lookups would silently miss rows in an unsorted file, and the original is about to be deleted.
+        if key <= self.last_key.as_slice() {
+            return Err(io::Error::other("the row store returned its keys out of order"));
+        }
+        self.last_key.clear();
+        self.last_key.extend_from_slice(key);
         if self.block.len() >= BLOCK_BYTES {
             self.write_block()?;
         }
@@ -298,7 +316,9 @@ impl BaseWriter {
             self.write_block()?;
         }
         let checksum = xxh3_64(&self.index);
-        self.index.extend_from_slice(&self.written.to_be_bytes());
+        let offset = self.written.to_be_bytes();
+        self.index.extend_from_slice(&offset);
+        self.index.extend_from_slice(&xxh3_64(&offset).to_be_bytes());
         self.index.extend_from_slice(&checksum.to_be_bytes());
         self.file.write_all(&self.index)?;
         self.file.sync_all()

@@ -3,166 +3,261 @@
 //! sled reuses the space of removed rows but rarely returns it, stores a row in two to three times its size, and keeps
 //! a table of all its pages in memory. Compaction keeps these costs proportional to the recent changes.
 //!
-//! Reads and writes continue while the next generation is written. The keys that change in the meantime are recorded
-//! and copied afterward. Only the last of those copies and the switch delay the writer thread. Until the switch, a
-//! failure or a crash merely leaves a directory to delete.
+//! Reads and writes continue while the next base file is written. Every change in the meantime is applied to both
+//! generations, so it does not matter which version of a changed key the scan sees. Only the switch delays the writer
+//! thread, for one sync of sled and one of the directory. Until then, a failure or a crash merely leaves a directory to
+//! delete.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use std::{fs, io, mem, thread};
+use std::{io, mem, thread};
 
-use sled::IVec;
-
-use super::super::durable_file::create_directory;
+use super::super::durable_file::sync_dir;
 use super::super::instruments;
 use super::Shared;
 use super::base::BaseWriter;
-use super::database::{self, BASE_FILE, Change, Database, run_sled};
+use super::database::{self, BASE_FILE, Database, run_sled};
 use crate::limits;
-use crate::scheduling::yield_to_foreground;
+use crate::scheduling::{Pacer, yield_to_foreground};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// The most keys that may change between two checks for a compaction to start. A busy node has no CPU time to spare,
 /// and would soon fill the freed space again.
 const CALM_KEYS_MAX: usize = 10_000;
+/// How long a due compaction waits for a calm moment.
+const DEFERRAL_MAX: Duration = Duration::from_secs(30 * 60);
 /// The least amount of uncompacted data that is worth a compaction.
 const UNCOMPACTED_MIN_BYTES: u64 = 16 << 20;
 /// The base file is rewritten only for changes of at least this fraction of its size, which bounds the writes per change.
 const BASE_DIVISOR: u64 = 4;
+/// The age at which a generation is compacted however little has changed. This removes deleted rows from the disk, and
+/// verifies blocks that nothing else reads while the other replicas are still intact.
+const GENERATION_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The least time between the start of the store or the end of a compaction and the next compaction.
 const PAUSE: Duration = Duration::from_secs(60);
+/// The pause also lasts at least this many times as long as the compaction, which bounds its share of the node's time.
+const PAUSE_FACTOR: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_secs(600);
-/// The number of changed keys that are copied in one batch.
-const COPY_KEYS: usize = 1_024;
-/// How often changed keys are copied before the writer thread is made to wait for the rest.
-const CATCH_UP_ROUNDS: usize = 8;
+/// How often a thread that waits for a failpoint or for other calls checks again.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A failpoint that makes compactions follow each other without a pause.
+const COMPACT_ALWAYS: &str = "rows::compact_always";
+/// A failpoint that makes the disk seem too full for a compaction.
+const NO_SPACE: &str = "rows::no_space";
+/// The step of writing the base file, which is reported repeatedly. Each step is also a failpoint that pauses there.
+const COPYING: &str = "rows::copying";
+/// The step at which the base file is complete.
+const COPIED: &str = "rows::copied";
+/// The step at which the next generation is complete and durable, and the writer thread waits.
+const SWITCHING: &str = "rows::switching";
+/// The step at which the next generation is current, and the previous one still exists.
+const SWITCHED: &str = "rows::switched";
+
+/// Is called at each step of a compaction. An error ends the compaction.
+type OnStep<'a> = &'a dyn Fn(&'static str) -> io::Result<()>;
+
+/// Decides when a due compaction starts.
+struct Schedule {
+    not_before: Instant,
+    due_since: Option<Instant>,
+    is_failing: bool,
+}
+
+impl Schedule {
+    fn new(not_before: Instant) -> Self {
+        Self {
+            not_before,
+            due_since: None,
+            is_failing: false,
+        }
+    }
+
+    fn should_start(&mut self, now: Instant, is_due: bool, is_calm: bool) -> bool {
+        if !is_due {
+            *self = Self::new(self.not_before);
+            return false;
+        }
+        let due_since = *self.due_since.get_or_insert(now);
+        now >= self.not_before && (is_calm || now >= due_since + DEFERRAL_MAX)
+    }
+
+    fn succeeded(&mut self, now: Instant, took: Duration) {
+        *self = Self::new(now + PAUSE.max(took * PAUSE_FACTOR));
+    }
+
+    fn failed(&mut self, now: Instant, took: Duration) {
+        self.not_before = now + RETRY_DELAY.max(took * PAUSE_FACTOR);
+        self.is_failing = true;
+    }
+}
 
 /// Compacts the store whenever that is due, until it is closed or fails.
 pub(super) fn run(shared: &Shared) {
     yield_to_foreground(limits::ROWS_WRITER_NICE);
-    let mut not_before = Instant::now() + PAUSE;
+    let mut schedule = Schedule::new(Instant::now() + PAUSE);
     loop {
-        thread::park_timeout(CHECK_INTERVAL);
-        if shared.is_closing.load(Ordering::Relaxed) || shared.fail_stop.check().is_err() {
+        let interval = if is_set(COMPACT_ALWAYS) {
+            POLL_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        };
+        thread::park_timeout(interval);
+        if is_closing(shared) || shared.fail_stop.check().is_err() {
             return;
         }
+        let (started, is_forced) = (Instant::now(), is_set(COMPACT_ALWAYS));
         let is_calm = mem::take(&mut shared.writing.lock().changed_keys) <= CALM_KEYS_MAX;
-        let needed_bytes = space_needed_if_due(&shared.database());
-        instruments::compaction_pending(needed_bytes.is_some());
-        if let Some(needed_bytes) = needed_bytes
-            && is_calm
-            && Instant::now() >= not_before
-        {
-            let pause = match ensure_space(shared, needed_bytes).and_then(|()| compact(shared)) {
-                Ok(()) => PAUSE,
-                Err(_) if shared.is_closing.load(Ordering::Relaxed) => return,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to compact the row store; will retry");
-                    RETRY_DELAY
-                }
-            };
-            not_before = Instant::now() + pause;
+        let is_pending = is_forced || is_due(shared);
+        let should_start = schedule.should_start(started, is_pending, is_calm) || is_forced;
+        instruments::compaction(is_pending, schedule.is_failing);
+        if !should_start {
+            continue;
+        }
+        let result = expected_bytes(shared).and_then(|bytes| ensure_space(shared, bytes));
+        match result.and_then(|()| compact(shared, &|step| on_step(shared, step))) {
+            Ok(()) => schedule.succeeded(Instant::now(), started.elapsed()),
+            Err(_) if is_closing(shared) => return,
+            Err(error) => {
+                tracing::warn!(%error, "failed to compact the row store; will retry");
+                schedule.failed(Instant::now(), started.elapsed());
+            }
         }
     }
 }
 
-/// Returns an upper bound on the size of the next base file, or `None` if a compaction would gain too little.
-fn space_needed_if_due(db: &Database) -> Option<u64> {
-    let (base, uncompacted) = (db.base_bytes(), db.uncompacted_bytes().ok()?);
-    (uncompacted >= UNCOMPACTED_MIN_BYTES.max(base / BASE_DIVISOR)).then_some(base + uncompacted)
+fn is_closing(shared: &Shared) -> bool {
+    shared.is_closing.load(Ordering::Relaxed)
 }
 
-/// Fails if the copy would take the space that the logs need.
+/// Returns whether a test has set the failpoint `name` to `return`.
+fn is_set(name: &str) -> bool {
+    fail::fail_point!(name, |_| true);
+    // Without the `failpoints` feature, the macro expands to nothing.
+    let _ = name;
+    false
+}
+
+fn on_step(shared: &Shared, step: &'static str) -> io::Result<()> {
+    if is_set(step) {
+        tracing::warn!("paused at failpoint {step}");
+        while is_set(step) && !is_closing(shared) {
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+    match step {
+        COPYING if is_closing(shared) => Err(io::ErrorKind::Interrupted.into()),
+        COPYING => ensure_space(shared, 0),
+        _ => Ok(()),
+    }
+}
+
+fn is_due(shared: &Shared) -> bool {
+    let db = shared.database();
+    let uncompacted = db.recent_bytes().unwrap_or(0) + db.hidden_bytes();
+    uncompacted >= UNCOMPACTED_MIN_BYTES.max(db.base_bytes() / BASE_DIVISOR)
+        || database::current_age(&shared.folder).is_some_and(|age| age >= GENERATION_AGE_MAX)
+}
+
+/// Estimates the size of the next base file. The estimate is low, so that a nearly full disk can still reclaim the
+/// space of removed rows. The free space is checked again during the copy.
+fn expected_bytes(shared: &Shared) -> io::Result<u64> {
+    let db = shared.database();
+    Ok(db.base_bytes().saturating_sub(db.hidden_bytes()) + db.recent_bytes()? / 4)
+}
+
+/// Fails if writing `bytes` would leave less than twice the space at which the node gives up its leadership.
 fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
     let disk = rustix::fs::statvfs(shared.folder.as_path())?;
-    if disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + limits::DISK_LOW_MAX_BYTES {
-        return Err(io::Error::new(
-            io::ErrorKind::StorageFull,
-            "the disk has too little free space for a copy",
-        ));
+    let low = disk.f_blocks.saturating_mul(disk.f_frsize) / limits::DISK_LOW_DIVISOR;
+    let needed = bytes + 2 * low.clamp(limits::DISK_LOW_MIN_BYTES, limits::DISK_LOW_MAX_BYTES);
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    if free < needed || is_set(NO_SPACE) {
+        let reason = format!("the copy needs at least {needed} bytes of free disk space, but there are {free}");
+        return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
     }
     Ok(())
 }
 
 /// Replaces the current generation with the next one.
-fn compact(shared: &Shared) -> io::Result<()> {
-    let (old, started) = (shared.database(), Instant::now());
-    let path = database::directory(&shared.folder, old.generation + 1);
-    if path.exists() {
-        fs::remove_dir_all(&path)?;
+fn compact(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
+    let started = Instant::now();
+    remove_leftovers(shared)?;
+    let old = shared.database();
+    let new = Arc::new(Database::create(&shared.folder, old.generation + 1)?);
+    shared.writing.lock().next = Some(Ok(new.clone()));
+    let result = write_base(shared, &old, &new, on_step).and_then(|()| switch(shared, &new, on_step));
+    if let Err(error) = result {
+        shared.writing.lock().next = None;
+        close(new);
+        // The next attempt or the next opening removes whatever remains.
+        let _ = remove_leftovers(shared);
+        return Err(error);
     }
-    shared.writing.lock().recorded = Some(BTreeSet::new());
-    let prepared = write_next(shared, &old);
-    let mut writing = shared.writing.lock();
-    let changed = writing.recorded.take().unwrap_or_default();
-    let prepared = prepared.and_then(|new| {
-        copy(shared, &old, &new, changed)?;
-        // The schema comes last, so that a database that lost any of the copies counts as damaged.
-        run_sled(|| new.write_schema())?;
-        sync(&new)?;
-        shared.fail_stop.check().map(|()| new)
-    });
-    let new = match prepared {
-        Ok(new) => new,
-        Err(error) => {
-            drop(writing);
-            // The next attempt or the next opening removes whatever remains.
-            let _ = fs::remove_dir_all(&path);
-            return Err(error);
-        }
-    };
-    // After a failure, either generation may be current on disk, so neither may take more writes.
-    database::write_current(&shared.folder, new.generation).map_err(|error| shared.fail("kv_sync", &error))?;
-    let bytes = new.base_bytes();
-    *shared.database.write() = Arc::new(new);
-    drop(writing);
-    // Calls in progress still use the old directory.
-    while Arc::strong_count(&old) > 1 {
-        thread::sleep(Duration::from_millis(10));
-    }
-    let path = database::directory(&shared.folder, old.generation);
-    drop(old);
-    tracing::info!(bytes, seconds = started.elapsed().as_secs(), "compacted the row store");
-    fs::remove_dir_all(path)
+    close(old);
+    let (bytes, seconds) = (new.base_bytes(), started.elapsed().as_secs());
+    tracing::info!(bytes, seconds, "compacted the row store");
+    on_step(SWITCHED)?;
+    remove_leftovers(shared)
 }
 
-/// Writes the next generation, except for the keys that are still recorded as changed.
-fn write_next(shared: &Shared, old: &Database) -> io::Result<Database> {
-    let path = database::directory(&shared.folder, old.generation + 1);
-    create_directory(&path)?;
+/// Removes all generations but the current one.
+fn remove_leftovers(shared: &Shared) -> io::Result<()> {
+    // After a failed switch, it is unknown which generation is current on disk.
+    shared.fail_stop.check()?;
+    let current = shared.database().generation;
+    database::remove_generations(&shared.folder, Some(current))
+}
+
+/// Closes a generation that is not current. Waits for calls in progress, so that none of them has to close it.
+fn close(db: Arc<Database>) {
+    while Arc::strong_count(&db) > 1 {
+        thread::sleep(POLL_INTERVAL);
+    }
+    // sled panics if its last sync fails, which is of no consequence for this generation.
+    let _ = run_sled(move || {
+        drop(db);
+        Ok(())
+    });
+}
+
+/// Copies the content of `old` to the base file of `new`.
+fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
+    let path = database::directory(&shared.folder, new.generation);
     let mut base = BaseWriter::create(&path.join(BASE_FILE))?;
-    let mut pairs = old.range(&[], None);
+    let (mut pairs, mut pacer) = (old.range(&[], None), Pacer::default());
+    let (mut copied, mut next_report) = (0, 0);
     while let Some((key, value)) = shared.guarded("kv_scan", || pairs.next().transpose())? {
-        if shared.is_closing.load(Ordering::Relaxed) {
-            return Err(io::ErrorKind::Interrupted.into());
-        }
         base.push(&key, &value)?;
+        copied += key.len() + value.len();
+        if copied >= next_report {
+            next_report = copied + limits::ROWS_PACE_BYTES;
+            on_step(COPYING)?;
+        }
+        pacer.pace();
     }
     base.finish()?;
-    let new = Database::create(&shared.folder, old.generation + 1)?;
-    for _ in 0..CATCH_UP_ROUNDS {
-        let changed = shared.writing.lock().recorded.replace(BTreeSet::new());
-        let changed = changed.unwrap_or_default();
-        let is_last = changed.len() <= COPY_KEYS;
-        copy(shared, old, &new, changed)?;
-        sync(&new)?;
-        if is_last {
-            break;
-        }
-    }
-    Ok(new)
+    sync_dir(&path)?;
+    new.open_base(&shared.folder)?;
+    on_step(COPIED)
 }
 
-/// Gives `keys` the same values in `new` as in `old`.
-fn copy(shared: &Shared, old: &Database, new: &Database, keys: BTreeSet<IVec>) -> io::Result<()> {
-    let keys: Vec<IVec> = keys.into_iter().collect();
-    for chunk in keys.chunks(COPY_KEYS) {
-        let read = |key: &IVec| old.get(key).map(|value| (key.clone(), value));
-        let changes: Vec<Change> = shared.guarded("kv_get", || chunk.iter().map(read).collect())?;
-        run_sled(|| new.apply(changes))?;
-    }
+/// Makes `new` the current generation.
+fn switch(shared: &Shared, new: &Arc<Database>, on_step: OnStep<'_>) -> io::Result<()> {
+    database::prepare_switch(&shared.folder, new.generation)?;
+    // This leaves little to sync while the writer thread waits.
+    sync(new)?;
+    let mut writing = shared.writing.lock();
+    writing.next.take().transpose()?;
+    // The schema comes last, so that a database that lost any change since the scan began counts as damaged.
+    run_sled(|| new.write_schema())?;
+    sync(new)?;
+    on_step(SWITCHING)?;
+    shared.fail_stop.check()?;
+    // After a failure, either generation may be current on disk, so neither may take more writes.
+    database::commit_switch(&shared.folder).map_err(|error| shared.fail("kv_sync", &error))?;
+    *shared.database.write() = new.clone();
     Ok(())
 }
 
@@ -174,6 +269,7 @@ fn sync(db: &Database) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::fs;
     use std::path::Path;
 
     use bytes::Bytes;
@@ -211,7 +307,7 @@ mod tests {
         let all = (0..count).map(|number| row(1, number, 1));
         rows.write(SHARD, 1, all.collect()).unwrap();
         rows.barrier(SHARD, 1).unwrap();
-        compact(&rows.shared).unwrap();
+        compact(&rows.shared, &|_| Ok(())).unwrap();
     }
 
     #[test]
@@ -222,7 +318,7 @@ mod tests {
         let mut expected: BTreeMap<Vec<u8>, u64> = (0..2_000).map(|number| (key(number), 1)).collect();
         let mut index = 1;
         thread::scope(|scope| {
-            let compactions = scope.spawn(|| (0..3).try_for_each(|_| compact(&rows.shared)));
+            let compactions = scope.spawn(|| (0..3).try_for_each(|_| compact(&rows.shared, &|_| Ok(()))));
             while index < 10 || !compactions.is_finished() {
                 index += 1;
                 let (written, removed) = (index * 37 % 3_000, index * 101 % 3_000);
@@ -250,7 +346,7 @@ mod tests {
         let full = rows.shared.database().base_bytes();
         assert_eq!(rows.remove_prefix(SHARD, 1, &[]).unwrap(), 5_000);
         assert!(content(&rows, 1).is_empty());
-        compact(&rows.shared).unwrap();
+        compact(&rows.shared, &|_| Ok(())).unwrap();
         assert!(rows.shared.database().base_bytes() < full / 10);
     }
 
@@ -262,7 +358,7 @@ mod tests {
             rows.write(SHARD, index, vec![row(table, index, index)]).unwrap();
             rows.barrier(SHARD, index).unwrap();
         }
-        compact(&rows.shared).unwrap();
+        compact(&rows.shared, &|_| Ok(())).unwrap();
         rows.discard_after(SHARD, 1).unwrap();
         let again = (2..=4).map(|number| row(table, number, 2));
         rows.write(SHARD, 2, again.collect()).unwrap();
@@ -276,7 +372,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let rows = open(dir.path());
         fill_and_compact(&rows, 10);
-        drop(write_next(&rows.shared, &rows.shared.database()).unwrap());
+        compact(&rows.shared, &|_| Err(io::ErrorKind::Interrupted.into())).unwrap_err();
         rows.write(SHARD, 2, vec![row(1, 10, 2)]).unwrap();
         drop(rows);
         assert_eq!(content(&open(dir.path()), 1).len(), 11);

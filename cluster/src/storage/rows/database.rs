@@ -6,8 +6,10 @@ use std::cmp::Ordering;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::ops::Bound;
+use std::os::unix::fs::MetadataExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{self, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -23,13 +25,19 @@ use crate::limits;
 const SLED_DIR: &str = "sled";
 /// sled's data file within a generation's directory.
 const SLED_FILE: &str = "db";
+/// The file in which sled records its settings, without syncing it.
+const SLED_CONFIG_FILE: &str = "conf";
 /// The base file within a generation's directory.
 pub(super) const BASE_FILE: &str = "base";
 /// The file that holds the number of the current generation. It also distinguishes a store whose files were lost from
 /// a new one.
 const CURRENT_FILE: &str = "rows-created";
+/// The file that is renamed to [`CURRENT_FILE`].
+const NEXT_FILE: &str = "rows-created.new";
 /// How long to wait for a closed sled instance to release its file lock.
 const SLED_RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much of an unused base file is freed at a time.
+const SHRINK_STEP_BYTES: u64 = 64 << 20;
 
 /// A key and its new value, or `None` to remove it.
 pub(super) type Change = (IVec, Option<IVec>);
@@ -39,19 +47,27 @@ pub(super) struct Database {
     sled: sled::Db,
     /// A second descriptor for sled's data file, used for fdatasync.
     pub(super) file: File,
-    base: Option<Base>,
+    base: OnceLock<Base>,
     /// The uncompressed size of what was removed from the base file since the database was opened.
     hidden_bytes: AtomicU64,
 }
 
 impl Database {
-    /// Opens a new generation, whose base file must be complete. It is valid only after [`Self::write_schema`].
+    /// Creates a generation without a base file. It is valid only after [`Self::write_schema`].
     pub(super) fn create(folder: &Path, generation: u64) -> io::Result<Self> {
         let path = directory(folder, generation);
         create_directory(&path)?;
         let database = Self::load(&path, generation)?;
+        durable_file::open(&path.join(SLED_CONFIG_FILE))?.sync_all()?;
         sync_dir(&path)?;
         Ok(database)
+    }
+
+    /// Opens the generation's base file, which must be complete. Call this before the first read.
+    pub(super) fn open_base(&self, folder: &Path) -> io::Result<()> {
+        let base = Base::open(&directory(folder, self.generation).join(BASE_FILE))?;
+        self.base.get_or_init(|| base);
+        Ok(())
     }
 
     /// Opens an existing generation and checks its schema.
@@ -76,18 +92,19 @@ impl Database {
                 format!("the row store has schema version {schema:?}, which this build does not support"),
             ));
         }
+        if generation > 0 {
+            database.open_base(folder)?;
+        }
         Ok(database)
     }
 
     fn load(path: &Path, generation: u64) -> io::Result<Self> {
-        let base = (generation > 0).then(|| Base::open(&path.join(BASE_FILE)));
-        let base = base.transpose()?;
         let sled = open_sled(path)?;
         Ok(Self {
             generation,
             sled,
             file: durable_file::open(&path.join(SLED_FILE))?,
-            base,
+            base: OnceLock::new(),
             hidden_bytes: AtomicU64::new(0),
         })
     }
@@ -103,20 +120,24 @@ impl Database {
     }
 
     pub(super) fn base_bytes(&self) -> u64 {
-        self.base.as_ref().map_or(0, Base::bytes)
+        self.base.get().map_or(0, Base::bytes)
     }
 
     pub(super) fn bytes(&self) -> sled::Result<u64> {
         Ok(self.sled.size_on_disk()? + self.base_bytes())
     }
 
-    /// Estimates how many bytes a compaction would fold into the base file or free.
-    pub(super) fn uncompacted_bytes(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len() + self.hidden_bytes.load(atomic::Ordering::Relaxed))
+    /// Returns the size of sled's data file.
+    pub(super) fn recent_bytes(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    pub(super) fn hidden_bytes(&self) -> u64 {
+        self.hidden_bytes.load(atomic::Ordering::Relaxed)
     }
 
     fn get_from_base(&self, key: &[u8]) -> io::Result<Option<IVec>> {
-        self.base.as_ref().map_or(Ok(None), |base| base.get(key))
+        self.base.get().map_or(Ok(None), |base| base.get(key))
     }
 
     pub(super) fn get(&self, key: &[u8]) -> sled::Result<Option<IVec>> {
@@ -132,7 +153,7 @@ impl Database {
         let end = until.map_or(Bound::Unbounded, Bound::Excluded);
         Pairs {
             recent: Some(self.sled.range::<&[u8], _>((Bound::Included(from), end))),
-            base: self.base.as_ref().map(|base| base.cursor(from)),
+            base: self.base.get().map(|base| base.cursor(from)),
             until: until.map(IVec::from),
             next_recent: None,
             next_base: None,
@@ -146,7 +167,7 @@ impl Database {
         let mut earlier = self.sled.range(table..=key);
         loop {
             let recent = earlier.next_back().transpose()?;
-            let base = self.base.as_ref().map_or(Ok(None), |base| base.before(&until))?;
+            let base = self.base.get().map_or(Ok(None), |base| base.before(&until))?;
             let base = base.filter(|(first, _)| first.starts_with(table));
             let last = match (recent, base) {
                 (Some(recent), Some(base)) if base.0 > recent.0 => Some(base),
@@ -164,10 +185,7 @@ impl Database {
         }
     }
 
-    /// Applies changes atomically, then performs dummy reads so that sled frees memory.
-    ///
-    /// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads,
-    /// each row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
+    /// Applies changes atomically.
     pub(super) fn apply(&self, changes: Vec<Change>) -> sled::Result<()> {
         let (mut batch, count) = (sled::Batch::default(), changes.len());
         for (key, value) in changes {
@@ -181,6 +199,23 @@ impl Database {
                 batch.remove(key);
             }
         }
+        self.apply_batch(batch, count)
+    }
+
+    /// Works like [`Self::apply`] while the base file is being written, so that it may come to hold any key.
+    pub(super) fn apply_early(&self, changes: &[Change]) -> sled::Result<()> {
+        let mut batch = sled::Batch::default();
+        for (key, value) in changes {
+            batch.insert(key.clone(), value.clone().unwrap_or_default());
+        }
+        self.apply_batch(batch, changes.len())
+    }
+
+    /// Applies a batch of `count` changes, then performs dummy reads so that sled frees memory.
+    ///
+    /// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads,
+    /// each row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
+    fn apply_batch(&self, batch: sled::Batch, count: usize) -> sled::Result<()> {
         self.sled.apply_batch(batch)?;
         (0..count.max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| self.sled.contains_key(b"").map(drop))
     }
@@ -273,10 +308,43 @@ pub(super) fn generations(folder: &Path) -> io::Result<Vec<u64>> {
     Ok(found)
 }
 
+/// Removes the directories of all generations except `kept`.
+pub(super) fn remove_generations(folder: &Path, kept: Option<u64>) -> io::Result<()> {
+    for generation in generations(folder)? {
+        if Some(generation) != kept {
+            let path = directory(folder, generation);
+            // This only spreads the work. The removal reports what matters.
+            let _ = shrink(&path.join(BASE_FILE));
+            fs::remove_dir_all(path)?;
+        }
+    }
+    Ok(())
+}
+
+/// Frees most of a large file in steps, because freeing it at once would delay the log's flushes.
+fn shrink(path: &Path) -> io::Result<()> {
+    let file = File::options().write(true).open(path)?;
+    let metadata = file.metadata()?;
+    let mut bytes = metadata.len();
+    // Another link may be an operator's copy of the data directory.
+    while bytes > SHRINK_STEP_BYTES && metadata.nlink() == 1 {
+        bytes -= SHRINK_STEP_BYTES;
+        file.set_len(bytes)?;
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
 /// Returns the current generation, or `None` if the store was never created completely.
 pub(super) fn read_current(folder: &Path) -> io::Result<Option<u64>> {
     let content = match fs::read(folder.join(CURRENT_FILE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            // Only a complete store is compacted.
+            return match generations(folder)?.last() {
+                None | Some(0) => Ok(None),
+                Some(_) => Err(rows_codec::damaged("the row store's generation number is missing")),
+            };
+        }
         content => content?,
     };
     if content.is_empty() {
@@ -288,14 +356,22 @@ pub(super) fn read_current(folder: &Path) -> io::Result<Option<u64>> {
         .map_err(|_| rows_codec::damaged("the row store's generation number is invalid"))
 }
 
-/// Atomically and durably makes `generation` the current one. After an error, either one may be current.
-pub(super) fn write_current(folder: &Path, generation: u64) -> io::Result<()> {
-    let path = folder.join(CURRENT_FILE);
-    let temporary = path.with_extension("new");
-    let mut file = durable_file::retry_on_fd_exhaustion(|| File::create(&temporary))?;
+/// Returns how long ago the current generation became current, if that is known.
+pub(super) fn current_age(folder: &Path) -> Option<Duration> {
+    let metadata = fs::metadata(folder.join(CURRENT_FILE)).ok()?;
+    metadata.modified().ok()?.elapsed().ok()
+}
+
+/// Performs the part of a switch to `generation` that needs disk space. It has no effect until [`commit_switch`].
+pub(super) fn prepare_switch(folder: &Path, generation: u64) -> io::Result<()> {
+    let mut file = durable_file::retry_on_fd_exhaustion(|| File::create(folder.join(NEXT_FILE)))?;
     file.write_all(generation.to_string().as_bytes())?;
-    file.sync_all()?;
-    fs::rename(temporary, path)?;
+    file.sync_all()
+}
+
+/// Atomically and durably makes the prepared generation the current one. After an error, either one may be current.
+pub(super) fn commit_switch(folder: &Path) -> io::Result<()> {
+    fs::rename(folder.join(NEXT_FILE), folder.join(CURRENT_FILE))?;
     sync_dir(folder)
 }
 

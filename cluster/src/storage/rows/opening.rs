@@ -57,11 +57,12 @@ impl SledRows {
 
     fn create(folder: &Path, lock: File) -> io::Result<Self> {
         // If an earlier creation was interrupted, its files hold no acknowledged data.
-        remove_generations(folder, None)?;
+        database::remove_generations(folder, None)?;
         let db = Database::create(folder, 0)?;
         run_sled(|| db.write_schema())?;
         let rows = Self::start(folder, db, BTreeMap::new(), lock)?;
-        database::write_current(folder, 0)?;
+        database::prepare_switch(folder, 0)?;
+        database::commit_switch(folder)?;
         Ok(rows)
     }
 
@@ -135,19 +136,15 @@ fn open_current(folder: &Path) -> io::Result<Option<(Database, BTreeMap<ShardId,
     let Some(generation) = database::read_current(folder)? else {
         return Ok(None);
     };
+    // Leftovers go first, because opening needs space. If the number names no directory, it may be what is damaged.
+    if database::directory(folder, generation).is_dir() {
+        // An earlier process may have stopped before its switch to this generation was durable.
+        sync_dir(folder)?;
+        database::remove_generations(folder, Some(generation))?;
+    }
     let db = Database::open(folder, generation)?;
     let applied = read_applied(&db)?;
-    // An earlier process may have stopped before its switch to this generation was durable.
-    sync_dir(folder)?;
-    remove_generations(folder, Some(generation))?;
     Ok(Some((db, applied)))
-}
-
-/// Removes the directories of all generations except `kept`.
-fn remove_generations(folder: &Path, kept: Option<u64>) -> io::Result<()> {
-    let all = database::generations(folder)?.into_iter();
-    all.filter(|generation| Some(*generation) != kept)
-        .try_for_each(|generation| fs::remove_dir_all(database::directory(folder, generation)))
 }
 
 /// Returns the applied index of every shard that has one.

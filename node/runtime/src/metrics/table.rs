@@ -600,6 +600,10 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_storage_compaction_pending",
         "1 while a compaction of the key-value store is due or running, otherwise 0.",
     ),
+    gauge(
+        "kaiwa_storage_compaction_failing",
+        "1 while a compaction of the key-value store is due and its last attempt failed, otherwise 0.",
+    ),
     gauge("kaiwa_storage_bytes", "Disk usage, by kind: log, snapshots, kv."),
     gauge(
         "kaiwa_storage_free_bytes",

@@ -623,6 +623,16 @@ def events_rejected(cluster):
     receiver.shutdown()
 
 
+def compaction_fails(cluster):
+    fail(cluster, "rows::no_space", "return", nodes=(1,))
+    fail(cluster, "rows::compact_always", "return", nodes=(1,))
+    yield
+    fail(cluster, "rows::no_space", "off", nodes=(1,))
+    recovered = until(lambda: not cluster.asked("kaiwa_storage_compaction_failing > 0"), OVER_WITHIN)
+    fail(cluster, "rows::compact_always", "off", nodes=(1,))
+    assert recovered is not None, "no compaction succeeded"
+
+
 def sealing_fails(cluster):
     fail(cluster, "archive::built", "return")
     begin_and_close(cluster, "visitor-unsealed")
@@ -745,6 +755,7 @@ WALKS = {
     "KaiwaClockSkew": clock_off,
     "KaiwaCertificateExpiring": certificate_ends,
     "KaiwaDiskFillingUp": disk_full_soon,
+    "KaiwaCompactionFailing": compaction_fails,
     "KaiwaReplicaClosed": replica_closed,
     "KaiwaQueueWithoutAgents": nobody_there,
     "KaiwaAuthFailuresHigh": tokens_refused,

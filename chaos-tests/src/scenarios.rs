@@ -237,6 +237,8 @@ pub const ALL: &[Scenario] = &[
         disks: &[EXT4, XFS, FAULTY],
         clocks: &[],
         faults: archive_faults![
+            ("kill-in-compaction", 2),
+            ("power-in-compaction", 2),
             ("segment-corrupt", 1),
             ("segment-deleted", 1),
             ("index-deleted", 1),

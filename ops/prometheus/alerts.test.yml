@@ -313,6 +313,21 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaeventsundelivered
       - { eval_time: 80m, alertname: KaiwaEventsUndelivered }
 
+  - name: compactions that keep failing fire an alert, but a single failure does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_storage_compaction_failing{instance="a"}', values: '1x10 0x10 1x70 0x10' }
+    alert_rule_test:
+      - { eval_time: 65m, alertname: KaiwaCompactionFailing }
+      - eval_time: 85m
+        alertname: KaiwaCompactionFailing
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a cannot compact its key-value store
+              runbook: docs/operators/runbooks.md#kaiwacompactionfailing
+      - { eval_time: 100m, alertname: KaiwaCompactionFailing }
+
   - name: overdue sealing fires an alert, but the regular wait does not
     interval: 1m
     input_series:

@@ -94,6 +94,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours'
           runbook: docs/operators/runbooks.md#kaiwadiskfillingup
+      - alert: KaiwaCompactionFailing
+        expr: 'kaiwa_storage_compaction_failing > 0'
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot compact its key-value store'
+          runbook: docs/operators/runbooks.md#kaiwacompactionfailing
       - alert: KaiwaCertificateExpiring
         expr: 'kaiwa_tls_cert_not_after_timestamp_seconds - time() < 30 * 86400'
         for: 1h

@@ -1,4 +1,5 @@
-//! Crashes at each step of sealing, rewriting and deleting a segment, and erasure during a rewrite.
+//! Crashes at each step of sealing, rewriting and deleting a segment and of compacting the row store, and erasure
+//! during a rewrite.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -25,7 +26,7 @@ macro_rules! kinds {
                 takes: Impact::Node,
                 lasts_ms: (300, 2000),
                 alone: true,
-                make: || Box::new(CrashAtStep::new(concat!("archive::", $step), false)),
+                make: || Box::new(CrashAtStep::new(Step::Archive(concat!("archive::", $step)), false)),
             },
             Kind {
                 name: concat!("power-at-", $step),
@@ -34,7 +35,7 @@ macro_rules! kinds {
                 takes: Impact::Service,
                 lasts_ms: (300, 2000),
                 alone: true,
-                make: || Box::new(CrashAtStep::new(concat!("archive::", $step), true)),
+                make: || Box::new(CrashAtStep::new(Step::Archive(concat!("archive::", $step)), true)),
             },
         )* $($other),*]
     };
@@ -48,6 +49,24 @@ pub(super) const KINDS: &[Kind] = kinds! {
     "rewriting": "while a segment is rewritten",
     "deleting": "before a replaced object is deleted",
     ;
+    Kind {
+        name: "kill-in-compaction",
+        about: "kill -9 of a node at a random step of compacting its row store",
+        holds: "AHR",
+        takes: Impact::Node,
+        lasts_ms: (300, 2000),
+        alone: true,
+        make: || Box::new(CrashAtStep::new(Step::Compaction, false)),
+    },
+    Kind {
+        name: "power-in-compaction",
+        about: "one node or all nodes lose power at a random step of compacting the row store",
+        holds: "AHR",
+        takes: Impact::Service,
+        lasts_ms: (300, 2000),
+        alone: true,
+        make: || Box::new(CrashAtStep::new(Step::Compaction, true)),
+    },
     Kind {
         name: "erase-during-rewrite",
         about: "conversations are erased and redacted while their segments are rewritten slowly",
@@ -84,17 +103,30 @@ fn has_logged((mut log, start): (&File, u64), text: &str) -> bool {
     read.is_ok() && String::from_utf8_lossy(&appended).contains(text)
 }
 
+/// The failpoints that pause a compaction of the row store.
+const COMPACTION_STEPS: [&str; 4] = ["rows::copying", "rows::copied", "rows::switching", "rows::switched"];
+/// The failpoint that starts a compaction although none is due.
+const COMPACT_ALWAYS: &str = "rows::compact_always";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Step {
+    /// The step of the archiver with this failpoint.
+    Archive(&'static str),
+    /// One of [`COMPACTION_STEPS`].
+    Compaction,
+}
+
 struct CrashAtStep {
-    failpoint: &'static str,
+    step: Step,
     cuts_power: bool,
     power_loss: Option<PowerLoss>,
     node: Option<u64>,
 }
 
 impl CrashAtStep {
-    const fn new(failpoint: &'static str, cuts_power: bool) -> Self {
+    const fn new(step: Step, cuts_power: bool) -> Self {
         Self {
-            failpoint,
+            step,
             cuts_power,
             power_loss: None,
             node: None,
@@ -105,15 +137,24 @@ impl CrashAtStep {
 #[async_trait(?Send)]
 impl Fault for CrashAtStep {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
-        let (failpoint, hits_all) = (self.failpoint, dice.random_bool(0.5));
+        let hits_all = dice.random_bool(0.5);
+        let (failpoint, action, message) = match self.step {
+            // Like a pause, a panic keeps the worker from passing the step. Unlike a pause, it shows in the log.
+            Step::Archive(failpoint) => (failpoint, "panic", format!("failpoint {failpoint} panic")),
+            Step::Compaction => {
+                let failpoint = COMPACTION_STEPS[dice.random_range(0..COMPACTION_STEPS.len())];
+                (failpoint, "return", format!("paused at failpoint {failpoint}"))
+            }
+        };
         let mut logs = Vec::new();
         for node in testbed.awake() {
             let log = File::open(testbed.world.cluster.log_file(node))?;
             logs.push((node, log.metadata()?.len(), log));
         }
-        // Like a pause, a panic keeps the worker from passing the step. Unlike a pause, it shows in the log.
-        set_failpoint(testbed, failpoint, "panic").await?;
-        let message = format!("failpoint {failpoint} panic");
+        set_failpoint(testbed, failpoint, action).await?;
+        if self.step == Step::Compaction {
+            set_failpoint(testbed, COMPACT_ALWAYS, "return").await?;
+        }
         let stopped = || logs.iter().find(|(_, start, log)| has_logged((log, *start), &message));
         let is_stopped = async |_: &mut Testbed| stopped().is_some();
         // After a timeout the fault has no target, and the run tries it again.
@@ -134,6 +175,9 @@ impl Fault for CrashAtStep {
                 Some("killed".to_owned())
             }
         };
+        if self.step == Step::Compaction {
+            set_failpoint(testbed, COMPACT_ALWAYS, "off").await?;
+        }
         set_failpoint(testbed, failpoint, "off").await?;
         Ok(self
             .node

@@ -23,8 +23,9 @@ pub(super) fn play(role: &str, dir: &Path) {
     match role {
         "write-log" => write_log(dir),
         "read-log" => read_log(dir),
-        "write-rows" => write_rows(dir),
-        "read-rows" => read_rows(dir),
+        "write-rows" => write_rows(dir, false),
+        "write-compacted-rows" => write_rows(dir, true),
+        "read-rows" | "read-compacted-rows" => read_rows(dir),
         _ => panic!("unknown role {role}"),
     }
 }
@@ -138,11 +139,18 @@ fn rows_of(index: u64) -> Vec<Row> {
     rows
 }
 
-fn write_rows(dir: &Path) {
+fn write_rows(dir: &Path, compacts: bool) {
+    if compacts {
+        fail::cfg("rows::compact_always", "return").unwrap();
+    }
     let RowsOpened::Ready(rows) = SledRows::open(&dir.join("rows")).unwrap() else {
         panic!("a new row store must not need a resync")
     };
     let snapshots = SnapshotStore::open(&dir.join("snapshots"), SHARD).unwrap();
+    // The parent's deadline fails the test if compactions do not run.
+    while compacts && dir.join("rows/sled").exists() {
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
     for index in 1_u64.. {
         rows.write(SHARD, index, rows_of(index)).unwrap();
         if index % 4 == 0 {

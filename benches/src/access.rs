@@ -16,16 +16,6 @@ burst_per_principal = 1000000
 
 /// Issues a token that is valid for 48 hours, signed with the tenant's HS256 key `kid`.
 pub(crate) fn token(tenant: TenantId, kid: &str, secret: &str, role: Role, subject: &str) -> Result<String> {
-    let grant = Grant {
-        tenant,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
-        not_before_s: unix_now_s() - 60,
-        expires_at_s: unix_now_s() + 48 * 3_600,
-    };
+    let grant = Grant::new(tenant, role, subject, unix_now_s() + 48 * 3_600);
     Ok(issue_token(kid, &SigningKey::Hs256(secret.to_owned()), &grant)?)
 }

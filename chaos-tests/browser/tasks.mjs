@@ -95,7 +95,7 @@ try {
   }, () => reads("pot.txt"));
 
   await task("agent", desk, "snooze for an hour", async () => {
-    await desk.click(button("Put off"));
+    await desk.click(button("Snooze"));
     await desk.click(option("in an hour"));
   }, () => desk.run(`document.querySelector("#list").children.length === 0`));
   await task("customer", shop, "rejoin the queue early", () => shop.click(inWidget("#wait-now")), () => desk.run(`document.querySelector("#offers").children.length === 1`));

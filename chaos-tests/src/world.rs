@@ -80,17 +80,7 @@ pub fn kaiwa() -> &'static PathBuf {
 /// Returns an access token for `subject` in `tenant` that is valid for one hour. It is signed with [`SECRET`] under the
 /// key ID `kid`.
 pub fn token_of(tenant: TenantId, kid: &str, role: Role, subject: &str) -> String {
-    let grant = Grant {
-        tenant,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
-        not_before_s: unix_now_s() - 60,
-        expires_at_s: unix_now_s() + 3_600,
-    };
+    let grant = Grant::new(tenant, role, subject, unix_now_s() + 3_600);
     issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).expect("failed to sign the token")
 }
 

@@ -148,17 +148,7 @@ impl Nodes {
 
 /// Returns a token for [`TENANT`] that is valid for one hour and signed with the key `kid`.
 pub(crate) fn token(kid: &str, role: Role, subject: &str) -> String {
-    let grant = Grant {
-        tenant: TENANT,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
-        not_before_s: unix_now_s() - 60,
-        expires_at_s: unix_now_s() + 3_600,
-    };
+    let grant = Grant::new(TENANT, role, subject, unix_now_s() + 3_600);
     issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).unwrap()
 }
 

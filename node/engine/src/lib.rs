@@ -40,6 +40,8 @@ pub mod replicas;
 pub mod reports;
 pub mod restore;
 pub mod rpc;
+#[cfg(test)]
+mod samples;
 pub mod secrets;
 pub mod service;
 pub mod store;

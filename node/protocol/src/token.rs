@@ -211,6 +211,24 @@ pub struct Grant {
     pub expires_at_s: u64,
 }
 
+impl Grant {
+    /// Creates a grant for the default audience, without optional claims. It is valid from a minute ago, which allows
+    /// for clock skew, until `expires_at_s`.
+    pub fn new(tenant: TenantId, role: Role, subject: &str, expires_at_s: u64) -> Self {
+        Self {
+            tenant,
+            role,
+            subject: subject.to_owned(),
+            audience: "kaiwa".to_owned(),
+            attributes: Attributes::default(),
+            issuer: None,
+            origin: None,
+            not_before_s: unix_now_s().saturating_sub(60),
+            expires_at_s,
+        }
+    }
+}
+
 /// Creates a JWT with the claims in `grant`, signed with `key` and labeled with the key ID `kid`.
 ///
 /// Tests, the demo and `kaiwa token issue` use this function. In production, tenants normally sign their own tokens.

@@ -44,6 +44,7 @@ macro_rules! conformance_tests {
 conformance_tests!(
     finds_what_people_type,
     finds_other_spellings,
+    finds_phone_numbers,
     ranks_by_title_order_and_word_form,
     filters_match_exact_values,
     cursors_survive_changes,
@@ -133,6 +134,11 @@ async fn finds_other_spellings(mut fixture: Fixture) {
         ("10010", &[]),
         ("ORD12345", &[1, 2]),
         ("ORD-12345", &[1, 2]),
+        ("ORD123*", &[1, 2, 4]),
+        ("ORD1*", &[1, 2, 4]),
+        ("ORD-123*", &[1, 2, 4]),
+        ("ORD124*", &[]),
+        ("ORD123", &[]),
         ("\"ORD-12345\"", &[1]),
         ("\"5678 about\"", &[1]),
         ("サーバ", &[5, 6]),
@@ -142,6 +148,48 @@ async fn finds_other_spellings(mut fixture: Fixture) {
         ("\"サーバー\"", &[5]),
         ("キー", &[7]),
         ("ビル", &[8]),
+    ];
+    for &(text, expected) in cases {
+        assert_eq!(fixture.find(text).await, expected, "{text}");
+    }
+}
+
+async fn finds_phone_numbers(mut fixture: Fixture) {
+    let messages = [
+        "Call +1 (415) 555-0132 today",
+        "Call 415.555.0132",
+        "Call 4155550132",
+        "Call +14155550132",
+        "電話は03 1234 5678です",
+        "電話は0312345678です",
+        "020 7946 0958 (24 hours)",
+        "02079460958",
+        "I ordered 2 500 ml bottles in order 100010, from 192.168.10.110",
+        "Order 10011 replaces order 10010",
+    ];
+    let documents = (1..).zip(messages).map(|(number, text)| conversation(number, &[text]));
+    fixture.put(documents).await;
+    let cases: &[(&str, &[u64])] = &[
+        ("4155550132", &[1, 2, 3]),
+        ("+14155550132", &[1, 4]),
+        ("+1 (415) 555-0132", &[1, 2, 3, 4]),
+        ("(415) 555-0132", &[1, 2, 3]),
+        ("415.555.0132", &[1, 2, 3]),
+        ("415 555 0132 today", &[1]),
+        ("415 555 0133", &[]),
+        ("415555*", &[1, 2, 3]),
+        ("0312345678", &[5, 6]),
+        ("03 1234 5678", &[5, 6]),
+        ("（０３）１２３４　５６７８", &[5, 6]),
+        ("\"03 1234 5678\"", &[5]),
+        ("312345678", &[]),
+        ("02079460958", &[7, 8]),
+        ("020 7946 0958", &[7, 8]),
+        ("020 7946 095*", &[7, 8]),
+        ("2500", &[]),
+        ("10010", &[10]),
+        ("10010 10011", &[10]),
+        ("192.168.101.10", &[]),
     ];
     for &(text, expected) in cases {
         assert_eq!(fixture.find(text).await, expected, "{text}");

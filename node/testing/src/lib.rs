@@ -107,15 +107,8 @@ fn kid(tenant: TenantId) -> String {
 /// Returns a token signed with a test tenant's key that expires at `expires_at_s`, in seconds since the Unix epoch.
 pub fn token_until(tenant: TenantId, role: Role, subject: &str, expires_at_s: u64) -> String {
     let grant = Grant {
-        tenant,
-        role,
-        subject: subject.to_owned(),
-        audience: "kaiwa".to_owned(),
-        issuer: None,
-        origin: None,
-        attributes: Default::default(),
         not_before_s: unix_now_s() - 3_600,
-        expires_at_s,
+        ..Grant::new(tenant, role, subject, expires_at_s)
     };
     issue_token(&kid(tenant), &SigningKey::Hs256(secret(tenant)), &grant).unwrap()
 }

@@ -60,7 +60,7 @@ const en = {
   assigned: "An agent is with you",
   paused: "Paused; write to go on",
   closed: "Ended",
-  snoozed_until: (at) => `Put off until ${at}`,
+  snoozed_until: (at) => `Postponed until ${at}`,
   will_call: (contact) => `We will call you back (${contact}).`,
   place: (place, time) => ` You are number ${place}${time ? `; ${time}` : ""}.`,
 

@@ -231,12 +231,11 @@ mod tests {
     use cluster::storage::rows::{RowsOpened, SledRows};
     use parking_lot::Mutex;
     use protocol::access::RightsVersion;
-    use routing::command::{Author, Command, Timer, VERSION};
-    use routing::ids::{Channel, CustomerId};
-    use routing::settings::{Classification, QueueSettings};
+    use routing::command::{Command, Timer, VERSION};
 
     use super::*;
     use crate::query::pool::ReadPool;
+    use crate::samples::tenant_with_closed_chat;
     use crate::store::applied_events::EventFeed;
     use crate::store::report_rows::DAY_MS;
     use crate::store::state_machine::{ShardStateMachine, SharedState};
@@ -279,34 +278,7 @@ mod tests {
         };
 
         let conversation = ConversationId(u128::from(start_ms) << 80);
-        let commands = [
-            Command::PutTenant { name: "t".to_owned() },
-            Command::PutQueue {
-                queue,
-                settings: QueueSettings::named("q"),
-            },
-            Command::StartConversation {
-                conversation,
-                channel: Channel("web_chat".to_owned()),
-                customer: CustomerId("hana".to_owned()),
-                attributes: BTreeMap::new(),
-                tags: BTreeSet::new(),
-                classification: Classification {
-                    queues: vec![queue],
-                    ..Classification::default()
-                },
-                message: None,
-                schedule: None,
-                callback: None,
-            },
-            Command::Close {
-                conversation,
-                by: Author::Customer,
-                disposition: None,
-                resolved: None,
-            },
-        ];
-        for command in commands {
+        for command in tenant_with_closed_chat(conversation, queue, BTreeSet::new()) {
             apply(start_ms, command);
         }
         let report = Report(ReportQuery {

@@ -9,10 +9,10 @@ use jiff::tz::TimeZoneDatabase;
 use proptest::prelude::*;
 use protocol::access::QueueScope;
 use routing::archive::{ArchiveObject, Catalog, ObjectId};
-use routing::command::{Author, COMMAND_SCHEMA, Command, Envelope};
-use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope};
+use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId, TenantId};
 use routing::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject};
-use routing::settings::{AgentSettings, Classification, QueueSettings};
+use routing::settings::AgentSettings;
 use routing::state::State;
 use routing::view::Presence;
 use runtime::error::EngineError;
@@ -21,6 +21,7 @@ use super::intraday::IntradayBuilder;
 use super::sealing::{self, Sealed};
 use super::source::Source;
 use super::{Directory, Grouping, Intervals, ReportBuilder, ReportLine, ReportQuery, presence};
+use crate::samples::tenant_with_closed_chat;
 use crate::store::report_rows::{DAY_MS, ReportBatches};
 use crate::store::tables::{PRESENCES, REPORTS, plain, presence_key, report_position};
 
@@ -319,38 +320,12 @@ fn an_agent_counts_for_each_team_and_once_in_a_filtered_total() {
 fn a_conversation_moves_between_tags_after_it_has_closed() {
     let (conversation, queue) = (ConversationId(u128::from(START_MS) << 80), QueueId(3));
     let tags = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
-    let commands = [
-        Command::PutTenant { name: "t".to_owned() },
-        Command::PutQueue {
-            queue,
-            settings: QueueSettings::named("q"),
-        },
-        Command::StartConversation {
-            conversation,
-            channel: Channel("web_chat".to_owned()),
-            customer: CustomerId("hana".to_owned()),
-            attributes: BTreeMap::new(),
-            tags: tags(&["billing", "vip"]),
-            classification: Classification {
-                queues: vec![queue],
-                ..Classification::default()
-            },
-            message: None,
-            schedule: None,
-            callback: None,
-        },
-        Command::Close {
-            conversation,
-            by: Author::Customer,
-            disposition: None,
-            resolved: None,
-        },
-        Command::ChangeTags {
-            conversation,
-            add: tags(&["refund"]),
-            remove: tags(&["billing"]),
-        },
-    ];
+    let mut commands = tenant_with_closed_chat(conversation, queue, tags(&["billing", "vip"]));
+    commands.push(Command::ChangeTags {
+        conversation,
+        add: tags(&["refund"]),
+        remove: tags(&["billing"]),
+    });
     let mut state = State::new();
     for (index, command) in (1..).zip(commands) {
         let envelope = Envelope {

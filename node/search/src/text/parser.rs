@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::inflection::inflections;
-use super::spelling::other_spellings;
+use super::spelling::{other_spellings, phone_numbers};
 use super::tokenizer::{Token, tokenize};
 
 /// The characters that open or close a phrase. Keyboards and input methods substitute the others for `"`.
@@ -56,8 +56,9 @@ impl TextQuery {
                 _ => {
                     // Outside of quotes, punctuation separates terms.
                     tokens.retain(|token| !token.is_break());
+                    let numbers = phone_numbers(part, &tokens);
                     for group in tokens.chunk_by(|left, right| is_compound(part, left, right)) {
-                        clauses.extend(term(part, group));
+                        clauses.extend(term(part, group, &numbers));
                     }
                 }
             }
@@ -121,8 +122,9 @@ impl Clause {
     }
 }
 
-/// Returns the clause for an unquoted term, which is consecutive tokens of `text`.
-fn term(text: &str, group: &[Token]) -> Option<Clause> {
+/// Returns the clause for an unquoted term, which is consecutive tokens of `text`. `numbers` are the
+/// [`phone_numbers`] in `text`.
+fn term(text: &str, group: &[Token], numbers: &[Token]) -> Option<Clause> {
     let typed = match (group, ends_with_asterisk(text, group)) {
         ([token], false) => Clause::Word {
             word: token.text.clone(),
@@ -131,11 +133,24 @@ fn term(text: &str, group: &[Token]) -> Option<Clause> {
         (_, is_prefix) => phrase(group, is_prefix)?,
     };
     let is_prefix = matches!(typed, Clause::Phrase { is_prefix: true, .. });
-    let others = other_spellings(text, group, is_prefix);
+    let spellings = other_spellings(text, group, is_prefix).into_iter();
+    let mut others: Vec<Clause> = spellings.map(|tokens| Clause::Phrase { tokens, is_prefix }).collect();
+
+    // Every term of `03 1234 5678` also matches the joined number. The query then finds either that number or all of
+    // the terms, which may be unrelated numbers.
+    let (start, end) = (group.first()?.range.start, group.last()?.range.end);
+    for number in numbers {
+        if number.range.start <= start && end <= number.range.end {
+            let number = std::slice::from_ref(number);
+            let joined = phrase(number, ends_with_asterisk(text, number))?;
+            if !others.contains(&joined) {
+                others.push(joined);
+            }
+        }
+    }
     if others.is_empty() {
         return Some(typed);
     }
-    let others = others.into_iter().map(|tokens| Clause::Phrase { tokens, is_prefix });
     Some(Clause::Spellings([typed].into_iter().chain(others).collect()))
 }
 

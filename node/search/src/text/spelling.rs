@@ -1,9 +1,11 @@
-//! Words that people write in several ways: codes with or without hyphens, and katakana words with or without a final
-//! long vowel mark.
+//! Words that people write in several ways: codes with or without hyphens, phone numbers with or without separators,
+//! and katakana words with or without a final long vowel mark.
 //!
-//! Spellings are expanded in the query, which adds nothing to the index. The exception is a code such as
-//! `090-1234-5678`, because a query without its hyphens does not show where they were.
+//! Spellings are expanded in the query, which adds nothing to the index. Codes and phone numbers are also indexed
+//! joined, because a query such as `09012345678` does not show where the separators were. `ORD123*` could be split, but
+//! a phrase that ends in a short prefix can fail as too broad.
 
+use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
 use super::tokenizer::{LONG_VOWEL_MARK, Token};
@@ -22,11 +24,25 @@ const HYPHENS: [char; 10] = [
     LONG_VOWEL_MARK,
 ];
 
+/// Spaces within a line, including those that do not break and the full-width one.
+const SPACES: [char; 4] = [' ', '\u{a0}', '\u{202f}', '\u{3000}'];
+
+const DOTS: [char; 2] = ['.', '．'];
+const OPENING_PARENTHESES: [char; 2] = ['(', '（'];
+const CLOSING_PARENTHESES: [char; 2] = [')', '）'];
+const PLUS_SIGNS: [char; 2] = ['+', '＋'];
+
 /// The length of a code without its hyphens. Nobody retypes a longer one, such as a UUID.
 const CODE_BYTES: RangeInclusive<usize> = 5..=20;
 
 /// The fewest digits in a code without letters. A shorter one is more likely a range, such as `100-200`.
 const NUMBER_MIN_DIGITS: usize = 7;
+
+/// The digits in a phone number. Fewer are more likely a date or two quantities, and E.164 allows no more.
+const PHONE_DIGITS: RangeInclusive<usize> = 9..=15;
+
+/// The most characters between two groups of digits in a phone number, as in `555 - 0132`.
+const PHONE_GAP_MAX_CHARS: usize = 3;
 
 /// The fewest characters before an optional long vowel mark. Without it, a shorter word such as `キー` would match far
 /// too much.
@@ -37,20 +53,69 @@ const SPELLINGS_MAX: usize = 8;
 
 /// Returns `false` if `text` certainly has no [`joined_codes`]. It is much cheaper than tokenizing.
 pub(crate) fn may_have_codes(text: &str) -> bool {
-    text.contains(char::is_numeric) && text.contains(HYPHENS)
+    let enough = *PHONE_DIGITS.start();
+    let digits = text.matches(char::is_numeric).take(enough).count();
+    digits == enough || (digits > 0 && text.contains(HYPHENS))
 }
 
-/// Returns the codes in `text` that must also be indexed without their hyphens. `tokens` are those of `text`.
+/// Returns the codes and phone numbers in `text` that must also be indexed joined. `tokens` are those of `text`.
 pub(crate) fn joined_codes(text: &str, tokens: &[Token]) -> Vec<Token> {
     let runs = tokens.chunk_by(|left, right| is_hyphenated(text, left, right));
-    runs.filter(|run| run.len() > 1)
-        .filter_map(|run| {
-            let code = code(run)?;
-            // A query finds `ORD-12345` by splitting `ORD12345`.
-            let is_implied = run.iter().map(|token| &token.text).eq(&split(&code.text));
-            (!is_implied).then_some(code)
-        })
-        .collect()
+    let mut codes: Vec<Token> = runs.filter(|run| run.len() > 1).filter_map(code).collect();
+    codes.extend(phone_numbers(text, tokens));
+    codes
+}
+
+/// Returns the joined digits of each phone number in `text` that is written in groups, both with and without its
+/// country code. Both have the range of the whole number.
+pub(super) fn phone_numbers(text: &str, tokens: &[Token]) -> Vec<Token> {
+    let mut numbers = Vec::new();
+    for groups in tokens.chunk_by(|left, right| continues_phone_number(text, left, right)) {
+        let [first, _, rest @ ..] = groups else {
+            continue;
+        };
+        let Some(number) = code(groups).filter(|number| PHONE_DIGITS.contains(&number.text.len())) else {
+            continue;
+        };
+        // Only a country code or an area code is a single digit. Joining addresses would make different ones equal.
+        if rest.iter().any(|group| group.text.len() == 1) || text[number.range.clone()].parse::<Ipv4Addr>().is_ok() {
+            continue;
+        }
+        let national = &number.text[first.text.len()..];
+        let has_country_code = if text[..first.range.start].ends_with(PLUS_SIGNS) {
+            first.text.len() <= 3 && national.len() >= NUMBER_MIN_DIGITS
+        } else {
+            // North Americans omit the plus sign.
+            first.text == "1" && national.len() == 10
+        };
+        if has_country_code {
+            numbers.push(Token {
+                text: national.to_owned(),
+                range: number.range.clone(),
+            });
+        }
+        numbers.push(number);
+    }
+    numbers
+}
+
+fn continues_phone_number(text: &str, left: &Token, right: &Token) -> bool {
+    let is_digits = |token: &Token| token.text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(left) || !is_digits(right) {
+        return false;
+    }
+    // Tokens that come from the same character overlap.
+    let gap = text.get(left.range.end..right.range.start).unwrap_or_default();
+    let is_separator = |character: char| {
+        SPACES.contains(&character)
+            || HYPHENS.contains(&character)
+            || CLOSING_PARENTHESES.contains(&character)
+            // `(415)` is part of a number, but `(24 hours)` is not.
+            || (OPENING_PARENTHESES.contains(&character) && text[right.range.end..].starts_with(CLOSING_PARENTHESES))
+    };
+    // A dot with a space ends a sentence.
+    gap.strip_prefix(DOTS) == Some("")
+        || ((1..=PHONE_GAP_MAX_CHARS).contains(&gap.chars().count()) && gap.chars().all(is_separator))
 }
 
 /// Returns the other token sequences that an unquoted term matches. `term` is consecutive tokens of `text`.
@@ -120,15 +185,38 @@ fn is_katakana(token: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::text::tokenizer::tokenize;
 
     #[test]
-    fn indexes_only_the_codes_that_a_query_cannot_split() {
-        let text = "090-1234-5678, ORD-12345, AB-2026-7, 100-200, 1234 5678, well-known, \
-                    123e4567-e89b-12d3-a456-426614174000";
-        let codes = joined_codes(text, &tokenize(text));
-        let joined: Vec<&str> = codes.iter().map(|code| code.text.as_str()).collect();
-        assert_eq!(joined, ["09012345678", "ab20267"]);
+    fn joins_only_codes_and_phone_numbers() {
+        for (text, expected) in [
+            ("090-1234-5678, ORD-12345, AB-2026-7", "09012345678 ab20267 ord12345"),
+            ("100-200, well-known, 123e4567-e89b-12d3-a456-426614174000", ""),
+            ("+1 (415) 555-0132", "14155550132 4155550132 5550132"),
+            ("1.415.555.0132", "14155550132 4155550132"),
+            ("+44 (0)20 7946 0958", "02079460958 4402079460958"),
+            ("+33 1 23 45 67 89", "123456789 33123456789"),
+            ("電話は０３（１２３４）５６７８です", "0312345678"),
+            ("020 7946 0958 (24 hours)", "02079460958"),
+            ("Call 020 7946 0958. 20 are left", "02079460958"),
+            ("ordered 2 500 ml bottles on 27.12.2026", ""),
+            ("10010, 10011\n10012", ""),
+            ("1 2 3 4 5 6 7 8 9", ""),
+            ("192.168.10.110", ""),
+            ("1234 5678 9012 3456", ""),
+        ] {
+            let codes = joined_codes(text, &tokenize(text));
+            let joined: BTreeSet<&str> = codes.iter().map(|code| code.text.as_str()).collect();
+            assert_eq!(Vec::from_iter(joined).join(" "), expected, "{text}");
+            assert!(codes.is_empty() || may_have_codes(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn ordinary_text_is_not_searched_for_codes() {
+        assert!(!may_have_codes("I ordered 2 500 ml bottles (order 1001)."));
     }
 }

@@ -1,10 +1,11 @@
 //! Tests of how the state machine applies encrypted commands.
 
 use routing::command::{Author, Body, IdempotencyKey, Principal, VERSION};
-use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
-use routing::settings::{Classification, QueueSettings};
+use routing::ids::{ConversationId, CustomerId, QueueId};
+use routing::settings::QueueSettings;
 
 use super::*;
+use crate::samples::start_chat;
 use crate::store::log_codec;
 use crate::store::tables::{Cipher, Decryptor, TAG_BYTES};
 
@@ -58,20 +59,7 @@ impl Fixture {
         fixture.run(Command::InitializeKeys { seed: [7; 16] });
         let settings = QueueSettings::named("q");
         fixture.run(Command::PutQueue { queue, settings });
-        fixture.run(Command::StartConversation {
-            conversation: CHAT,
-            channel: Channel("web_chat".to_owned()),
-            customer: CustomerId(CUSTOMER.to_owned()),
-            attributes: BTreeMap::new(),
-            tags: Default::default(),
-            classification: Classification {
-                queues: vec![queue],
-                ..Classification::default()
-            },
-            message: None,
-            schedule: None,
-            callback: None,
-        });
+        fixture.run(start_chat(CHAT, CUSTOMER, queue, Default::default()));
         fixture
     }
 

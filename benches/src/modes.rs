@@ -112,7 +112,6 @@ pub(crate) struct Finding {
     /// The number of correctness violations, by name. Every count must be 0 for a pass.
     faults: BTreeMap<&'static str, u64>,
     /// The test's measurements, as JSON. The structure differs for each kind of load test.
-    #[serde(rename = "figures")]
     metrics: Value,
     #[serde(skip)]
     text: String,

@@ -172,7 +172,6 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     let cluster = LocalCluster::start(LocalOptions {
         port_base: Some(base),
         shards: SHARDS,
-        log: "info,openraft=error,chunked_wal=warn,raft_log=warn".to_owned(),
         ..LocalOptions::new(std::env::current_exe()?, &options.data, options.nodes)
     })
     .await?;

@@ -27,6 +27,9 @@ use crate::scrape::Scrape;
 /// The timeout for scraping `/metrics`. It is short because a healthy node responds immediately.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// At the level `info`, openraft logs every heartbeat, which pushes the cause of a failure out of the quoted log.
+const DEFAULT_LOG_FILTER: &str = "info,openraft=error,chunked_wal=warn,raft_log=warn";
+
 /// Options for [`LocalCluster::start`].
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
@@ -58,7 +61,7 @@ impl LocalOptions {
             nodes,
             port_base: None,
             shards: 1,
-            log: "info".to_owned(),
+            log: DEFAULT_LOG_FILTER.to_owned(),
             more: String::new(),
             places: BTreeMap::new(),
         }
@@ -575,15 +578,15 @@ filter = "{log}"
         Ok(())
     }
 
-    async fn answers(&self, id: u64, path: &str) -> bool {
-        let Ok(url) = self.admin_url(id) else { return false };
-        let response = self
-            .http
-            .get(format!("{url}{path}"))
-            .timeout(Duration::from_secs(2))
-            .send()
-            .await;
-        response.is_ok_and(|response| response.status().is_success())
+    /// Requests a health endpoint of node `id`. The error includes the response body, which says why a node is not ready.
+    async fn check_health(&self, id: u64, path: &str) -> Result<()> {
+        let request = self.http.get(format!("{}{path}", self.admin_url(id)?));
+        let response = request.timeout(Duration::from_secs(2)).send().await?;
+        let status = response.status();
+        if !status.is_success() {
+            bail!("{status}: {}", response.text().await?);
+        }
+        Ok(())
     }
 
     /// Waits until every started node passes its `/livez` check.
@@ -613,7 +616,7 @@ filter = "{log}"
             .map(|(id, _)| *id)
             .collect::<Vec<_>>()
         {
-            while !self.answers(id, path).await {
+            while let Err(error) = self.check_health(id, path).await {
                 if !self.running().contains(&id) {
                     bail!(
                         "node {id} exited unexpectedly; last lines of {}:\n{}",
@@ -623,7 +626,7 @@ filter = "{log}"
                 }
                 if Instant::now() > until {
                     bail!(
-                        "node {id} did not pass the health check {path} within {within:?}; last lines of its log:\n{}",
+                        "node {id} did not pass the health check {path} within {within:?} ({error:#}); last lines of its log:\n{}",
                         self.log_tail(id)
                     );
                 }

@@ -210,7 +210,6 @@ impl Results {
     pub(super) fn read(file: &Path) -> Result<Self> {
         #[derive(Deserialize)]
         struct Report {
-            #[serde(rename = "figures")]
             metrics: Results,
         }
         let report: Option<Report> = site::load(file)?;
@@ -298,7 +297,7 @@ mod tests {
         column.record(Step::AddNode, [(Metric::AddNodeS, 1.5)].into(), Err(anyhow!("late")));
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("report.json");
-        site::save(&file, &serde_json::json!({ "mode": "history", "figures": results })).unwrap();
+        site::save(&file, &serde_json::json!({ "mode": "history", "metrics": results })).unwrap();
         assert_eq!(Results::read(&file).unwrap(), results);
     }
 }

@@ -201,21 +201,27 @@ class Cluster:
         """Starts a web chat and keeps the customer connected until the context exits."""
         token = self.token("customer", "visitor")
         said = {"channel": "web_chat", "attributes": attributes, "message": {"text": text}}
-        self.ask("POST", "/v1/conversations", said, token)
-        with self.connection(token):
+        conversation = self.ask("POST", "/v1/conversations", said, token)["receipt"]["conversation"]
+        # A visitor who leaves before the node has subscribed them to the conversation is never seen leaving.
+        with self.connection(token, expected=conversation):
             yield
 
     @contextmanager
-    def connection(self, token):
-        """Opens a WebSocket, sends `hello` and stays idle until the context exits."""
+    def connection(self, token, expected="welcome"):
+        """Opens a WebSocket, sends `hello`, waits for a frame that contains `expected`, and stays idle until the context exits."""
         hello = json.dumps({"v": 1, "type": "hello", "instance": 7}).encode()
-        with socket.create_connection(("127.0.0.1", self.balancer.port)) as page:
+        with socket.create_connection(("127.0.0.1", self.balancer.port), timeout=30) as page:
             upgrade = "GET /v1/ws HTTP/1.1\r\nHost: 127.0.0.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
             proof = f"Sec-WebSocket-Key: {base64.b64encode(secrets.token_bytes(16)).decode()}\r\nSec-WebSocket-Protocol: kaiwa.v1, token.{token}\r\n\r\n"
             page.sendall((upgrade + proof).encode())
             assert page.recv(4096).startswith(b"HTTP/1.1 101")
             # A single text frame (RFC 6455, section 5.2) with an all-zero mask.
             page.sendall(bytes([0x81, 0x80 | len(hello), 0, 0, 0, 0]) + hello)
+            received = b""
+            while expected.encode() not in received:
+                chunk = page.recv(4096)
+                assert chunk, f"the WebSocket closed after {received}"
+                received += chunk
             yield
 
     def accept(self):

@@ -68,6 +68,7 @@ class Carrier:
 
         self.sent, self.gateway = [], None
         self.refuses = 0  # the number of upcoming segments to reject
+        self.holds_receipts = False
         self.loop = asyncio.new_event_loop()
         self.server = smpp34.Server("127.0.0.1", port)
         threading.Thread(target=self.loop.run_until_complete, args=(self.serve(),), daemon=True).start()
@@ -88,6 +89,8 @@ class Carrier:
                 asyncio.ensure_future(self.delivered(number, event.destination_addr))
 
     async def delivered(self, number, customer):
+        while self.holds_receipts:
+            await asyncio.sleep(0.05)
         said = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
         await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
 
@@ -187,9 +190,11 @@ def story(cluster, gateway, say):
     assert gateway.accepted()[parts:] == replies, gateway.accepted()
     assert sorted(gateway.read()[1:]) == replies, gateway.read()
     say("5 messages in three number formats and 5 replies sent during the failover each arrived once, in the same conversation")
-    gateway.carrier.refuses = 1
+    # Kannel forwards receipts concurrently. Holding the second one makes it certain to arrive after the rejection.
+    gateway.carrier.refuses, gateway.carrier.holds_receipts = 1, True
     refused = cluster.say(conversation, "x" * 300)
     why = until("the rejected segment is reported to the agent", cluster.undelivered)
+    gateway.carrier.holds_receipts = False
     until("the other segment is delivered", lambda: len(gateway.carrier.sent) > parts + 5)
     worded = f"id:{len(gateway.carrier.sent):08x} stat:DELIVRD err:000"
     gateway.carrier.write(worded)

@@ -90,6 +90,10 @@ pub(crate) struct HistoryArgs {
     /// The report.json of an earlier run of the same build. Adds the sizes that this run lacks. Can be repeated
     #[arg(long, value_name = "FILE")]
     include: Vec<PathBuf>,
+    /// Do not wait for the restored node to rebuild its search index, which takes as long as the fill. The rebuild then
+    /// continues during the `add-node` step
+    #[arg(long)]
+    skip_reindex: bool,
     /// Fail if the build refuses a step
     #[arg(long)]
     strict: bool,
@@ -236,7 +240,7 @@ async fn run_step(args: &HistoryArgs, site: &mut Site, step: Step, values: &mut 
         Step::Reports => queries::reports(site, values).await,
         Step::Latency => queries::latency(site, Duration::from_millis(args.length), values).await,
         Step::Backup => recovery::backup(site, values).await,
-        Step::Restore => recovery::restore(site, values).await,
+        Step::Restore => recovery::restore(site, args.skip_reindex, values).await,
         Step::AddNode => recovery::add_node(site, values).await,
         Step::Restart => recovery::restart(site, values).await,
         Step::Year => long_range::year(site, args.per_agent, values).await,

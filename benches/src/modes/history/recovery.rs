@@ -52,7 +52,7 @@ pub(super) async fn backup(site: &mut Site, values: &mut Values) -> Result<()> {
 }
 
 /// Restores the backup, and measures the time until the new node returns the oldest transcript.
-pub(super) async fn restore(site: &mut Site, values: &mut Values) -> Result<()> {
+pub(super) async fn restore(site: &mut Site, skip_reindex: bool, values: &mut Values) -> Result<()> {
     site.cluster.prepare(RESTORED)?;
     let location = backup_dir(site).display().to_string();
     let config = site.cluster.config_file(RESTORED).display().to_string();
@@ -74,7 +74,7 @@ pub(super) async fn restore(site: &mut Site, values: &mut Values) -> Result<()> 
     );
     values.insert(Metric::RestoreS, started.elapsed().as_secs_f64());
     // The rebuild would also compete with the next step for the CPU.
-    if storage::has_archive(site).await? {
+    if !skip_reindex && storage::has_archive(site).await? {
         let admin = Api::new(site.cluster.admin_url(RESTORED)?)?;
         storage::wait_for_index(&admin, site.cluster.admin_key()).await?;
         let is_found = async || queries::finds(&api, oldest).await;

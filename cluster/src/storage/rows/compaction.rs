@@ -27,6 +27,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const CALM_KEYS_MAX: usize = 10_000;
 /// How long a due compaction waits for a calm moment.
 const DEFERRAL_MAX: Duration = Duration::from_secs(30 * 60);
+/// The size of sled's file from which a compaction no longer waits for a calm moment. During a bulk import, the file
+/// grows by about 1 GB a minute although the archive removes rows as fast as they arrive.
+const DEFERRAL_MAX_BYTES: u64 = 2 << 30;
 /// The least amount of uncompacted data that is worth a compaction.
 const UNCOMPACTED_MIN_BYTES: u64 = 16 << 20;
 /// The base file is rewritten only for changes of at least this fraction of its size, which bounds the writes per change.
@@ -58,6 +61,15 @@ const SWITCHED: &str = "rows::switched";
 /// Is called at each step of a compaction. An error ends the compaction.
 type OnStep<'a> = &'a dyn Fn(&'static str) -> io::Result<()>;
 
+/// What the store has been doing.
+#[derive(Clone, Copy)]
+struct Activity {
+    /// The number of keys that changed since the last check.
+    changed_keys: usize,
+    /// The size of sled's file.
+    recent_bytes: u64,
+}
+
 /// Decides when a due compaction starts.
 struct Schedule {
     not_before: Instant,
@@ -74,13 +86,16 @@ impl Schedule {
         }
     }
 
-    fn should_start(&mut self, now: Instant, is_due: bool, is_calm: bool) -> bool {
+    fn should_start(&mut self, now: Instant, is_due: bool, activity: Activity) -> bool {
         if !is_due {
             *self = Self::new(self.not_before);
             return false;
         }
         let due_since = *self.due_since.get_or_insert(now);
-        now >= self.not_before && (is_calm || now >= due_since + DEFERRAL_MAX)
+        let should_wait = activity.changed_keys > CALM_KEYS_MAX
+            && activity.recent_bytes < DEFERRAL_MAX_BYTES
+            && now < due_since + DEFERRAL_MAX;
+        now >= self.not_before && !should_wait
     }
 
     fn succeeded(&mut self, now: Instant, took: Duration) {
@@ -108,9 +123,13 @@ pub(super) fn run(shared: &Shared) {
             return;
         }
         let (started, is_forced) = (Instant::now(), is_set(COMPACT_ALWAYS));
-        let is_calm = mem::take(&mut shared.writing.lock().changed_keys) <= CALM_KEYS_MAX;
+        let changed_keys = mem::take(&mut shared.writing.lock().changed_keys);
+        let activity = Activity {
+            changed_keys,
+            recent_bytes: shared.database().recent_bytes().unwrap_or(0),
+        };
         let is_pending = is_forced || is_due(shared);
-        let should_start = schedule.should_start(started, is_pending, is_calm) || is_forced;
+        let should_start = schedule.should_start(started, is_pending, activity) || is_forced;
         instruments::compaction(is_pending, schedule.is_failing);
         if !should_start {
             continue;

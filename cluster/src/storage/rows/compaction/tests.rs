@@ -431,23 +431,46 @@ fn an_old_generation_is_due_without_changes() {
     assert!(!is_due(&rows.shared));
 }
 
+const CALM: Activity = Activity {
+    changed_keys: CALM_KEYS_MAX,
+    recent_bytes: DEFERRAL_MAX_BYTES - 1,
+};
+const BUSY: Activity = Activity {
+    changed_keys: CALM_KEYS_MAX + 1,
+    ..CALM
+};
+
+#[test]
+fn a_large_file_is_compacted_on_a_busy_node_but_not_during_the_pause() {
+    let large = Activity {
+        recent_bytes: DEFERRAL_MAX_BYTES,
+        ..BUSY
+    };
+    let now = Instant::now();
+    let mut schedule = Schedule::new(now);
+    assert!(!schedule.should_start(now, true, BUSY));
+    assert!(schedule.should_start(now, true, large));
+    schedule.succeeded(now, Duration::ZERO);
+    assert!(!schedule.should_start(now, true, large));
+}
+
 #[test]
 fn a_busy_node_compacts_late_and_a_long_compaction_earns_a_long_pause() {
     let start = Instant::now();
     let mut schedule = Schedule::new(start);
-    assert!(!schedule.should_start(start, false, true));
-    assert!(!schedule.should_start(start, true, false));
+    assert!(!schedule.should_start(start, false, CALM));
+    assert!(!schedule.should_start(start, true, BUSY));
     let now = start + DEFERRAL_MAX;
-    assert!(schedule.should_start(now, true, false));
+    assert!(schedule.should_start(now, true, BUSY));
 
     schedule.failed(now, Duration::ZERO);
-    assert!(!schedule.should_start(now, true, true));
+    assert!(!schedule.should_start(now, true, CALM));
     assert!(schedule.is_failing);
     let now = now + RETRY_DELAY;
-    assert!(schedule.should_start(now, true, false));
+    assert!(schedule.should_start(now, true, BUSY));
 
     schedule.succeeded(now, PAUSE);
     assert!(!schedule.is_failing);
-    assert!(!schedule.should_start(now + PAUSE, true, true));
-    assert!(schedule.should_start(now + PAUSE * PAUSE_FACTOR, true, true));
+    assert!(!schedule.should_start(now + PAUSE, true, CALM));
+    assert!(schedule.should_start(now + PAUSE * PAUSE_FACTOR, true, CALM));
 }

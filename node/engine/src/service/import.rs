@@ -36,6 +36,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The longest pause between two commands.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The lag of the search index at which an import waits for it. Lists and searches wait for that lag too, and fail if
+/// it reaches a few seconds.
+const INDEX_LAG_MAX_MS: u64 = 1_000;
 /// The maximum length of a line's error message, in bytes.
 const ERROR_MAX_BYTES: usize = 300;
 const BUSY: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
@@ -79,6 +82,7 @@ pub async fn import(state: &AppState, identity: &Identity, body: Bytes) -> Resul
         state.audit_change(identity, "import_conversations", count).await?;
         let mut rest = valid.into_iter();
         while !rest.as_slice().is_empty() {
+            wait_for_index(state, tenant).await;
             importer.pending.extend(rest.by_ref().take(CHECK_MAX));
             importer.store_pending().await?;
         }
@@ -87,6 +91,17 @@ pub async fn import(state: &AppState, identity: &Identity, body: Bytes) -> Resul
         runtime::metrics::import_line(result.status.as_str());
     }
     Ok(importer.report)
+}
+
+/// Lets the search index catch up if it is behind, because importing is faster than indexing.
+///
+/// The wait is that of a search, so it is bounded. Errors are ignored, because an import does not need the index.
+async fn wait_for_index(state: &AppState, tenant: TenantId) {
+    let status = state.query(tenant, query::IndexStatus { rebuild: false }).await;
+    if status.is_ok_and(|status| status.lag_ms > INDEX_LAG_MAX_MS) {
+        // Contacts are indexed after their conversations, so this waits for both.
+        let _ = state.query(tenant, query::SearchContacts::default()).await;
+    }
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {

@@ -250,3 +250,15 @@ async fn repeats_are_found_in_any_order_and_across_merged_contacts() {
     assert_eq!(count_repeats(&rig).await, 1, "a live contact follows imported history");
     assert_eq!(counts(&rig, day_ms, 29).await["repeated"], 3);
 }
+
+#[tokio::test]
+async fn import_waits_for_a_search_index_that_is_behind() {
+    let (rig, day_ms) = rig().await;
+    // Events are dated a minute ago, and the test node's index catches up only when something waits for it.
+    rig.node.began_ms.fetch_sub(60_000, Ordering::Relaxed);
+    for customer in ["ann", "bob"] {
+        assert_eq!(statuses(&import(&rig, &[line(customer, day_ms)]).await), ["imported"]);
+    }
+    let status = admin_get(&rig, "search-index").await;
+    assert_eq!((&status["conversations"], &status["contacts"]), (&json!(1), &json!(1)));
+}

@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 use crate::error::ArchiveError;
 
 /// An estimate of the memory that the key and the cache's bookkeeping take for each entry.
-const ENTRY_OVERHEAD_BYTES: usize = 320;
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 320;
 
 type Load<V> = OnceCell<Result<V, ArchiveError>>;
 
@@ -42,6 +42,17 @@ where
         self.entries.get(key)
     }
 
+    /// Returns whether a value is cached, without counting that as a use.
+    pub(crate) fn contains(&self, key: &K) -> bool {
+        self.entries.contains_key(key)
+    }
+
+    pub(crate) fn insert(&self, key: K, value: V) {
+        self.entries.insert(key, value);
+        // Otherwise moka evicts in batches, and dozens of large entries could exceed the bound meanwhile.
+        self.entries.run_pending_tasks();
+    }
+
     /// Returns the cached value, or loads it. Concurrent callers share one load and its result. If the loading caller
     /// is canceled, another one takes over. Errors are not cached.
     pub(crate) async fn get_or_load(
@@ -60,9 +71,7 @@ where
                 None => load.await,
             };
             if let Ok(value) = &result {
-                self.entries.insert(key, value.clone());
-                // Otherwise moka evicts in batches, and dozens of large entries could exceed the bound meanwhile.
-                self.entries.run_pending_tasks();
+                self.insert(key, value.clone());
             }
             self.loads.lock().remove(&key);
             result

@@ -192,11 +192,11 @@ impl Footer {
     }
 
     /// Returns where a block and its checksum are in the container.
-    pub(crate) fn range(&self, key: u128) -> Option<Range<u64>> {
+    fn range(&self, key: u128) -> Option<Range<u64>> {
         self.keys.binary_search(&key).ok().map(|index| self.range_at(index))
     }
 
-    fn range_at(&self, index: usize) -> Range<u64> {
+    pub(crate) fn range_at(&self, index: usize) -> Range<u64> {
         self.offsets[index]..self.offsets[index + 1]
     }
 

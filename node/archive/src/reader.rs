@@ -1,4 +1,4 @@
-//! Cached reads of single blocks.
+//! Cached reads of blocks, with read-ahead for scans.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use routing::archive::{ArchiveObject, ObjectId};
 use routing::ids::TenantId;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, ENTRY_OVERHEAD_BYTES};
 use crate::container::{ENTRY_BYTES, Footer, Trailer, verify_block};
 use crate::error::ArchiveError;
 use crate::source::Source;
@@ -16,8 +16,13 @@ use crate::source::Source;
 const METADATA_GUESS_BYTES: u64 = 4 << 10;
 /// Bounds the first request for a footer, because an object's items need not be blocks.
 const FOOTER_GUESS_MAX_BYTES: u64 = 4 << 20;
-/// The most that [`Reader::prefetch`] requests.
-const PREFETCH_MAX_BYTES: u64 = 2 << 20;
+/// The most that one request for several blocks adds to the cache.
+const WINDOW_MAX_BYTES: u64 = 1 << 20;
+/// The least number of windows that fit in the cache, because a scan alternates between segments whose keys overlap.
+const WINDOWS_MIN: u64 = 16;
+/// A read is part of a scan if at least half of this many blocks before it are cached. Scans skip erased blocks, and
+/// the feed is only roughly in key order.
+const SCAN_LOOKBEHIND: usize = 8;
 
 /// Reads footers and blocks from a [`Source`], verifies their checksums and caches them. Clones share the caches.
 ///
@@ -30,6 +35,7 @@ struct Inner {
     source: Arc<dyn Source>,
     footers: Cache<(TenantId, ObjectId), Arc<Footer>>,
     blocks: Cache<(TenantId, ObjectId, u128), Bytes>,
+    window_bytes: u64,
 }
 
 impl Reader {
@@ -40,6 +46,7 @@ impl Reader {
             source,
             footers: Cache::new(cache_bytes / 2, |footer: &Arc<Footer>| footer.memory_bytes()),
             blocks: Cache::new(cache_bytes / 2, Bytes::len),
+            window_bytes: (cache_bytes / 2 / WINDOWS_MIN).min(WINDOW_MAX_BYTES),
         }))
     }
 
@@ -55,6 +62,9 @@ impl Reader {
 
     /// Returns the block of `object` with this key, or `None` if the object has no such block.
     ///
+    /// An isolated read requests only its block. A read that continues a scan in key order also caches the blocks that
+    /// follow, so that the scan does not wait for the source once per block.
+    ///
     /// # Errors
     /// Fails if the source fails, or if the footer or the block is damaged.
     pub async fn block(
@@ -66,11 +76,15 @@ impl Reader {
         if let Some(block) = self.cached_block(tenant, object, key) {
             return Ok(Some(block));
         }
-        let Some(range) = self.footer(tenant, object).await?.range(key) else {
+        let footer = self.footer(tenant, object).await?;
+        let Ok(index) = footer.keys().binary_search(&key) else {
             return Ok(None);
         };
         let load = async move {
-            let stored = self.fetch(tenant, object, range).await?;
+            let stored = match self.read_ahead(tenant, object, &footer, index).await {
+                Some(stored) => stored,
+                None => self.fetch(tenant, object, footer.range_at(index)).await?,
+            };
             // A slice could keep a much larger network buffer alive, which the cache would not account for.
             verify_block(object.id, key, &stored).map(Bytes::copy_from_slice)
         };
@@ -78,8 +92,8 @@ impl Reader {
         block.map(Some).inspect_err(|error| self.report(tenant, error))
     }
 
-    /// Caches the blocks with keys in a range, or the first 2 MiB of them, with one request. A scan of a bucket would
-    /// otherwise wait for each block.
+    /// Caches the blocks with keys in a range, or up to 1 MiB of them, with one request. This saves the single
+    /// reads by which [`Self::block`] recognizes a scan.
     ///
     /// # Errors
     /// Fails if the source fails or the footer is damaged. A damaged block is left for [`Self::block`] to report.
@@ -90,32 +104,85 @@ impl Reader {
         keys: RangeInclusive<u128>,
     ) -> Result<(), ArchiveError> {
         let footer = self.footer(tenant, object).await?;
-        let mut blocks: Vec<(u128, Range<u64>)> = Vec::new();
-        for &key in &footer.keys()[footer.keys().partition_point(|key| key < keys.start())..] {
-            let Some(range) = footer.range(key).filter(|_| key <= *keys.end()) else {
-                break;
-            };
-            if blocks.is_empty() && self.cached_block(tenant, object, key).is_some() {
-                continue;
-            }
-            if range.end - blocks.first().map_or(range.start, |(_, first)| first.start) > PREFETCH_MAX_BYTES {
-                break;
-            }
-            blocks.push((key, range));
-        }
-        let (Some((_, first)), Some((_, last))) = (blocks.first(), blocks.last()) else {
-            return Ok(());
-        };
-        let offset = first.start;
-        let stored = self.fetch(tenant, object, offset..last.end).await?;
-        for (key, range) in blocks {
-            let part = &stored[(range.start - offset) as usize..(range.end - offset) as usize];
-            if let Ok(block) = verify_block(object.id, key, part).map(Bytes::copy_from_slice) {
-                let load = std::future::ready(Ok(block));
-                self.0.blocks.get_or_load((tenant, object.id, key), load).await?;
-            }
+        let all = footer.keys();
+        let start = all.partition_point(|key| key < keys.start());
+        let end = all.partition_point(|key| key <= keys.end());
+        if let Some(first) = (start..end).find(|&index| !self.is_cached(tenant, object, all[index])) {
+            let window = self.window(tenant, object, &footer, first..end);
+            self.fetch_window(tenant, object, &footer, window).await?;
         }
         Ok(())
+    }
+
+    /// Caches the blocks from `index` on if a scan has reached it, and returns the stored form of the first one.
+    async fn read_ahead(
+        &self,
+        tenant: TenantId,
+        object: &ArchiveObject,
+        footer: &Footer,
+        index: usize,
+    ) -> Option<Bytes> {
+        let before = &footer.keys()[index.saturating_sub(SCAN_LOOKBEHIND)..index];
+        let cached = before
+            .iter()
+            .filter(|&&key| self.is_cached(tenant, object, key))
+            .count();
+        if cached < SCAN_LOOKBEHIND / 2 {
+            return None;
+        }
+        let window = self.window(tenant, object, footer, index..footer.keys().len());
+        if window.len() == 1 {
+            return None;
+        }
+        // The failure may concern only a later block, so the caller still tries its own.
+        let stored = self.fetch_window(tenant, object, footer, window).await.ok()?;
+        let range = footer.range_at(index);
+        Some(stored.slice(..(range.end - range.start) as usize))
+    }
+
+    /// Shortens a range of block indexes to what is worth one request. The first block always remains.
+    fn window(&self, tenant: TenantId, object: &ArchiveObject, footer: &Footer, indexes: Range<usize>) -> Range<usize> {
+        let (start, mut end, mut bytes) = (indexes.start, indexes.start + 1, 0);
+        for index in indexes {
+            let range = footer.range_at(index);
+            bytes += range.end - range.start + ENTRY_OVERHEAD_BYTES as u64;
+            if bytes > self.0.window_bytes {
+                break;
+            }
+            if !self.is_cached(tenant, object, footer.keys()[index]) {
+                end = index + 1;
+            }
+        }
+        start..end
+    }
+
+    /// Fetches the blocks at `indexes` with one request, caches the intact ones, and returns the response.
+    async fn fetch_window(
+        &self,
+        tenant: TenantId,
+        object: &ArchiveObject,
+        footer: &Footer,
+        indexes: Range<usize>,
+    ) -> Result<Bytes, ArchiveError> {
+        let (offset, end) = (
+            footer.range_at(indexes.start).start,
+            footer.range_at(indexes.end - 1).end,
+        );
+        let stored = self.fetch(tenant, object, offset..end).await?;
+        for index in indexes {
+            let (key, range) = (footer.keys()[index], footer.range_at(index));
+            let part = &stored[(range.start - offset) as usize..(range.end - offset) as usize];
+            if let Ok(block) = verify_block(object.id, key, part) {
+                self.0
+                    .blocks
+                    .insert((tenant, object.id, key), Bytes::copy_from_slice(block));
+            }
+        }
+        Ok(stored)
+    }
+
+    fn is_cached(&self, tenant: TenantId, object: &ArchiveObject, key: u128) -> bool {
+        self.0.blocks.contains(&(tenant, object.id, key))
     }
 
     fn report(&self, tenant: TenantId, error: &ArchiveError) {

@@ -19,6 +19,8 @@ const CACHE_BYTES: u64 = 1 << 20;
 struct FakeSource {
     bytes: Bytes,
     requests: AtomicUsize,
+    last_request_bytes: AtomicUsize,
+    reports: AtomicUsize,
     is_down: AtomicBool,
 }
 
@@ -32,12 +34,18 @@ impl FakeSource {
 impl Source for FakeSource {
     async fn get_range(&self, _: TenantId, object: &ArchiveObject, range: Range<u64>) -> Result<Bytes, ArchiveError> {
         self.requests.fetch_add(1, Ordering::Relaxed);
+        self.last_request_bytes
+            .store((range.end - range.start) as usize, Ordering::Relaxed);
         tokio::task::yield_now().await;
         if self.is_down.load(Ordering::Relaxed) {
             return Err(ArchiveError::unavailable(object.id, "down"));
         }
         let clamp = |offset: u64| self.bytes.len().min(offset as usize);
         Ok(self.bytes.slice(clamp(range.start)..clamp(range.end)))
+    }
+
+    fn report_corrupt(&self, _: TenantId, _: ObjectId) {
+        self.reports.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -146,5 +154,71 @@ async fn damage_is_reported_and_not_cached() {
         let (reader, _) = reader_of(damaged, CACHE_BYTES);
         assert_corrupt(reader.block(TENANT, &object, 0).await);
         assert_eq!(reader.cached_block(TENANT, &object, 0), None);
+    }
+}
+
+#[tokio::test]
+async fn a_scan_reads_ahead_within_the_cache_limit() {
+    let in_order: Vec<u128> = (0..5_000).collect();
+    let with_gaps: Vec<u128> = (0..5_000).filter(|key| key % 5 != 0).collect();
+    let roughly_in_order: Vec<u128> = (0..5_000).map(|key| key ^ 1).collect();
+    for keys in [in_order, with_gaps, roughly_in_order] {
+        let (object, bytes) = sample(5_000, b"");
+        let (reader, source) = reader_of(bytes, CACHE_BYTES);
+        for key in keys {
+            assert_eq!(reader.block(TENANT, &object, key).await, Ok(Some(contents(key))));
+        }
+        // The small cache limits a window to about 100 blocks.
+        assert!(source.requests() < 125, "{}", source.requests());
+        assert!(reader.cached_bytes() <= CACHE_BYTES);
+    }
+}
+
+#[tokio::test]
+async fn scattered_reads_request_only_their_blocks() {
+    let (object, bytes) = sample(1_000, b"");
+    let (reader, source) = reader_of(bytes, CACHE_BYTES);
+    for key in (0..1_000).step_by(10).chain([501, 502]) {
+        assert_eq!(reader.block(TENANT, &object, key).await, Ok(Some(contents(key))));
+        assert_eq!(
+            source.last_request_bytes.load(Ordering::Relaxed),
+            contents(key).len() + 4
+        );
+    }
+    assert_eq!(source.requests(), 1 + 102);
+}
+
+#[tokio::test]
+async fn a_prefetch_caches_its_range_with_one_request() {
+    let (object, bytes) = sample(100, b"");
+    let (reader, source) = reader_of(bytes, CACHE_BYTES);
+    for _ in 0..2 {
+        reader.prefetch(TENANT, &object, 10..=59).await.unwrap();
+    }
+    assert_eq!(source.requests(), 2);
+    for key in 0..100 {
+        let expected = (10..60).contains(&key).then(|| contents(key));
+        assert_eq!(reader.cached_block(TENANT, &object, key), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_scan_reports_a_damaged_block_and_reads_its_neighbors() {
+    // Block 4 is the first of a window, and block 20 is inside one.
+    for damaged in [4, 20] {
+        let (object, bytes) = sample(50, b"");
+        let offset: usize = (0..damaged).map(|key| contents(key).len() + 4).sum();
+        let (reader, source) = reader_of(flip(&bytes, offset * 8), CACHE_BYTES);
+        for key in 0..50 {
+            let block = reader.block(TENANT, &object, key).await;
+            if key == damaged {
+                assert_corrupt(block);
+            } else {
+                assert_eq!(block, Ok(Some(contents(key))));
+            }
+        }
+        assert_eq!(source.reports.load(Ordering::Relaxed), 1);
+        assert_eq!(reader.cached_block(TENANT, &object, damaged), None);
+        assert!(source.requests() < 10, "{}", source.requests());
     }
 }

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use super::super::{RowsOpened, SledRows};
 use super::*;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
-use crate::storage::RowStore;
+use crate::storage::{RowStore, rows_codec};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -324,6 +324,130 @@ fn a_shard_that_is_cleared_during_a_compaction_stays_empty() {
     let rows = open(dir.path());
     assert!(content(&rows, 1).is_empty());
     assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
+}
+
+/// Returns a full export of [`SHARD`] in several pages.
+fn pages_of(rows: &SledRows, index: u64) -> Vec<Vec<u8>> {
+    let (mut pages, mut cursor) = (Vec::new(), None);
+    loop {
+        let (page, next) = rows.export(SHARD, 0, index, cursor, 10_000).unwrap();
+        pages.push(page);
+        cursor = next;
+        if cursor.is_none() {
+            assert!(pages.len() > 2, "{} pages", pages.len());
+            return pages;
+        }
+    }
+}
+
+/// Returns a model and a full export of its rows.
+fn exported_model(seed: u64) -> (Model, Vec<Vec<u8>>) {
+    let dir = tempfile::tempdir().unwrap();
+    let (rows, mut model) = (open(dir.path()), Model::new(seed));
+    model.change(&rows);
+    model.change(&rows);
+    let pages = pages_of(&rows, model.index);
+    (model, pages)
+}
+
+fn load(rows: &SledRows, shards: &[ShardId], pages: &[Vec<u8>]) {
+    let result = rows.load(&mut |import| {
+        for shard in shards {
+            pages.iter().try_for_each(|page| import(*shard, page))?;
+        }
+        Ok(())
+    });
+    result.unwrap();
+}
+
+/// Returns every row of a shard in storage order, so that overlapping runs show up as duplicates.
+fn stored_rows(rows: &SledRows, shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let (page, next) = rows.export(shard, 0, u64::MAX, None, usize::MAX).unwrap();
+    assert_eq!(next, None);
+    rows_codec::read_export(shard, &page).unwrap()
+}
+
+#[test]
+fn a_load_bypasses_sled_and_matches_an_import() {
+    let (mut model, pages) = exported_model(3);
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (loaded, imported, shards) = (open(dir.path()), open(other.path()), [ShardId(0), SHARD]);
+    load(&loaded, &shards, &pages);
+    assert_eq!(loaded.shared.queue.lock().queued, 0);
+    for shard in shards {
+        pages.iter().for_each(|page| imported.import(shard, page).unwrap());
+        imported.barrier(shard, model.index).unwrap();
+        loaded.barrier(shard, model.index).unwrap();
+        assert!(stored_rows(&loaded, shard) == stored_rows(&imported, shard));
+    }
+    model.check(&loaded);
+    drop(loaded);
+    let loaded = open(dir.path());
+    model.check(&loaded);
+    model.change(&loaded);
+    compact(&loaded.shared, &|_| Ok(())).unwrap();
+    model.check(&loaded);
+}
+
+#[test]
+fn a_load_accepts_late_and_repeated_rows() {
+    let (mut model, pages) = exported_model(4);
+    let mut mixed = Vec::new();
+    // Every third row is late, which leaves gaps in the runs. Then every row arrives again.
+    for is_late in [false, true] {
+        let is_wanted = |_: u8, key: &[u8]| key[8].is_multiple_of(3) == is_late;
+        let select = |page: &Vec<u8>| rows_codec::rows_that(SHARD, page, is_wanted).unwrap();
+        mixed.extend(pages.iter().map(select));
+    }
+    mixed.extend(pages.iter().cloned());
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
+    load(&rows, &[SHARD], &mixed);
+    assert_eq!(database::generations(dir.path()).unwrap(), [1]);
+    rows.barrier(SHARD, model.index).unwrap();
+    model.check(&rows);
+    assert_eq!(stored_rows(&rows, SHARD).len(), model.rows.len());
+}
+
+#[test]
+fn a_load_keeps_the_rows_of_a_store_that_is_not_empty() {
+    let (mut model, pages) = exported_model(5);
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
+    rows.write(ShardId(2), 1, vec![row(1, 7, 1)]).unwrap();
+    load(&rows, &[SHARD], &pages);
+    rows.barrier(SHARD, model.index).unwrap();
+    model.check(&rows);
+    assert_eq!(rows.written_at(ShardId(2), 1, &key(7)).unwrap(), Some(1));
+}
+
+#[test]
+fn an_interrupted_load_can_be_repeated() {
+    let (mut model, pages) = exported_model(6);
+    let [dir, during, after] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let rows = open(dir.path());
+    let failed = rows.load(&mut |import| {
+        pages.iter().try_for_each(|page| import(SHARD, page))?;
+        copy_directory(dir.path(), during.path())?;
+        import(SHARD, b"not a page")
+    });
+    assert_eq!(failed.unwrap_err().kind(), io::ErrorKind::InvalidData);
+    assert!(stored_rows(&rows, SHARD).is_empty());
+    assert_eq!(database::generations(dir.path()).unwrap(), [0]);
+    load(&rows, &[SHARD], &pages);
+    copy_directory(dir.path(), after.path()).unwrap();
+
+    // The copies are what a crash leaves during the load, and between the load and the barrier.
+    for (crashed, row_count, generation) in [(during, 0, 1), (after, model.rows.len(), 2)] {
+        let rows = open(crashed.path());
+        assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
+        assert_eq!(stored_rows(&rows, SHARD).len(), row_count);
+        rows.clear(SHARD).unwrap();
+        load(&rows, &[SHARD], &pages);
+        assert_eq!(database::generations(crashed.path()).unwrap(), [generation]);
+        rows.barrier(SHARD, model.index).unwrap();
+        model.check(&rows);
+    }
 }
 
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {

@@ -324,8 +324,15 @@ impl Inner {
             if let Some(replica) = replica {
                 replica.until_unused().await;
             }
-            if let Err(error) = inner.empty(shard).await {
-                tracing::warn!(%shard, %error, "failed to delete the replica's data; will retry at the next start");
+            // On a slow disk, the closing log holds its lock for a while longer. A replica that was deleted only in part
+            // could not be created again before a restart.
+            let until = Instant::now() + CHANGE_TIMEOUT;
+            while let Err(error) = inner.empty(shard).await {
+                if Instant::now() >= until {
+                    tracing::warn!(%shard, %error, "failed to delete the replica's data; will retry at the next start");
+                    break;
+                }
+                tokio::time::sleep(RETRY).await;
             }
             inner.resyncs.end(shard);
         });

@@ -176,6 +176,7 @@ pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode> {
 async fn measure(args: &HistoryArgs, options: &SiteOptions, dir: &Path) -> Result<Results> {
     let file = dir.join("results.json");
     let mut results: Results = site::load(&file)?.unwrap_or_default();
+    let mut separate = Vec::from_iter([Step::Year, Step::Contacts].into_iter().filter(|step| args.runs(*step)));
     if Step::PER_SIZE
         .into_iter()
         .chain([Step::Fill])
@@ -216,10 +217,18 @@ async fn measure(args: &HistoryArgs, options: &SiteOptions, dir: &Path) -> Resul
             }
             recovery::remove_copies(&mut site)?;
         }
+        if args.runs(Step::Contacts) && long_range::has_recent_contacts(&site, args.contacts) {
+            separate.retain(|step| *step != Step::Contacts);
+            let mut values = Values::new();
+            let outcome = long_range::repeats(&site, &mut values).await;
+            args.output
+                .say(&results.other.record(Step::Contacts, values, outcome))?;
+            site::save(&file, &results)?;
+        }
         site.close().await?;
     }
     // These steps need another kind of history, so each has a cluster of its own.
-    for step in [Step::Year, Step::Contacts].into_iter().filter(|step| args.runs(*step)) {
+    for step in separate {
         let dir = dir.join(step.name());
         site::remove_directory(&dir)?;
         let mut site = Site::open(options, &dir).await?;

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use super::probe::Customer;
 use super::queries::{items, report_path};
 use super::results::{Metric, Values};
-use super::site::{DAY_MS, NODE, Site, customer_id};
+use super::site::{DAY_MS, NODE, Site, customer_id, now_ms};
 use super::{Fill, api, import, live, storage};
 
 /// A question and its answer. Reports do not depend on the text.
@@ -42,8 +42,7 @@ pub(super) async fn year(site: &mut Site, per_agent: u64, values: &mut Values) -
     Ok(())
 }
 
-/// Resolves one conversation for each of `count` contacts. Then the earliest contacts return, and the report must count
-/// exactly those as repeat contacts.
+/// Resolves one conversation for each of `count` contacts. Then runs [`repeats`].
 pub(super) async fn contacts(site: &mut Site, fill: Fill, count: u64, values: &mut Values) -> Result<()> {
     let span_ms = import::reference_span_ms(count).min(CONTACTS_SPAN_MS);
     match fill {
@@ -51,12 +50,24 @@ pub(super) async fn contacts(site: &mut Site, fill: Fill, count: u64, values: &m
         Fill::Import => import::fill(site, count, MESSAGES, span_ms).await?,
     }
     storage::settle(site).await?;
+    repeats(site, values).await
+}
+
+/// Returns whether an existing history has at least `count` contacts, all recent enough for [`repeats`].
+pub(super) fn has_recent_contacts(site: &Site, count: u64) -> bool {
+    site.history.conversations >= count && now_ms() <= site.history.from_ms + CONTACTS_SPAN_MS
+}
+
+/// Lets contacts from all parts of the history return, starting with the first. The report must count exactly those as
+/// repeat contacts. The history must lie within the `fcr_window`.
+pub(super) async fn repeats(site: &Site, values: &mut Values) -> Result<()> {
+    let count = site.history.conversations;
     let returning = count.min(RETURNING_CONTACTS);
     values.insert(Metric::Contacts, count as f64);
     values.insert(Metric::ContactsMemoryMb, storage::resident_mb(site, NODE)?);
     values.insert(Metric::Returned, returning as f64);
     for number in 0..returning {
-        Customer::start(&site.api, &customer_id(number)).await?;
+        Customer::start(&site.api, &customer_id(number * count / returning)).await?;
     }
     let mut repeated = 0;
     let counted = api::wait_until(

@@ -40,7 +40,7 @@ pub(super) enum Step {
     Restart,
     /// Import a year into a separate cluster, and time reports on it
     Year,
-    /// Check first-contact resolution with many contacts, in a separate cluster
+    /// Check first-contact resolution with many contacts. Uses a separate cluster unless the history has enough
     Contacts,
     /// Only report the results that --dir and --include hold
     None,
@@ -134,7 +134,7 @@ metrics! {
     YearQueueReportMs: Year, "a year's report by queue and month, ms";
     Contacts: Contacts, "contacts with a resolved conversation";
     ContactsMemoryMb: Contacts, "resident memory with these contacts, MB";
-    Returned: Contacts, "earliest contacts who returned";
+    Returned: Contacts, "contacts who returned";
     Repeated: Contacts, "repeat contacts in the report";
 }
 

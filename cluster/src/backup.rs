@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::codec;
 use crate::config::Config;
-use crate::environment::{Environment, SnapshotFiles, Spool};
+use crate::environment::Environment;
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::limits::{BACKUP_NICE, SNAPSHOT_CHUNK_BYTES};
@@ -36,7 +36,7 @@ use crate::scheduling::yield_to_foreground;
 use crate::shards::Shards;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::{self, PageSink, RowPin, RowStore, flushed};
+use crate::storage::{self, RowPin, RowStore, flushed};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
@@ -380,20 +380,16 @@ pub fn restore_with(
         return Err(RestoreError::NotEmpty);
     }
     let shards: BTreeSet<ShardId> = begun.keys().copied().collect();
-    let mut restores = Vec::new();
-    for (shard, streams) in begun {
-        restores.push(ShardRestore::begin(&environment, shard, streams)?);
-    }
-    // The full backups of all shards form one ascending sequence of rows, which the store can load in a single pass.
-    environment.rows.load(&mut |import| {
-        for restore in &mut restores {
-            restore.read_stream(part.as_deref(), import)?;
-        }
-        Ok(())
-    })?;
     let mut last = Vec::new();
-    for restore in restores {
-        last.push(restore_shard(config, &environment, nodes, restore, part.clone())?);
+    for (shard, streams) in begun {
+        last.push(restore_shard(
+            config,
+            &environment,
+            shard,
+            nodes,
+            streams,
+            part.clone(),
+        )?);
     }
     // The ID is the same on all restored nodes but differs from the old one, so nodes of the old cluster are rejected.
     let cluster = ClusterId(xxh3_128(&codec::encode(&(&last, nodes, part.map(|part| part.id())))));
@@ -409,94 +405,59 @@ pub fn restore_with(
     Ok(cluster)
 }
 
-/// A backup stream whose header has been read.
-type OpenStream = (BackupInfo, ChunkReader<Box<dyn Read + Send>>);
-
-/// A shard that is being restored.
-struct ShardRestore {
-    snapshots: Arc<dyn SnapshotFiles>,
-    current: OpenStream,
-    /// The in-memory state from the current stream.
-    state: Box<dyn Spool>,
-    later: std::vec::IntoIter<OpenStream>,
-}
-
-impl ShardRestore {
-    /// Checks that `streams` continue each other, and removes the shard's rows.
-    fn begin(environment: &Environment, shard: ShardId, streams: Vec<OpenStream>) -> Result<Self, RestoreError> {
-        let mut previous: Option<&BackupInfo> = None;
-        for (about, _) in &streams {
-            let before = previous.map_or(0, |previous| previous.index);
-            let follows = about.shard == shard && about.after <= before && about.index >= before;
-            if !follows || previous.is_some_and(|previous| previous.cluster != about.cluster) {
-                let (after, index) = (about.after, about.index);
-                let why = format!(
-                    "cannot restore shard {shard}: the backup of log entries {after} to {index} does not continue from entry {before}; use backups of the same cluster, oldest first and without gaps"
-                );
-                return Err(RestoreError::Invalid(why));
-            }
-            previous = Some(about);
-        }
-        let mut later = streams.into_iter();
-        let Some(current) = later.next() else {
-            return Err(RestoreError::Invalid(format!(
-                "the backup contains no data for shard {shard}"
-            )));
-        };
-        let snapshots = (environment.open_snapshots)(shard)?;
-        // An interrupted restore may have left rows.
-        environment.rows.clear(shard)?;
-        let state = snapshots.spool()?;
-        Ok(Self {
-            snapshots,
-            current,
-            state,
-            later,
-        })
-    }
-
-    /// Reads the current stream, and passes its rows to `import`.
-    fn read_stream(&mut self, part: Option<&dyn Part>, import: &mut PageSink<'_>) -> io::Result<()> {
-        let (about, pieces) = &mut self.current;
-        let shard = about.shard;
-        while let Some((kind, body)) = pieces.read()? {
-            match kind {
-                ROWS => match part.filter(|part| !part.has_all_rows()) {
-                    None => import(shard, &body)?,
-                    Some(part) => {
-                        let belongs = |table, key: &[u8]| part.has_row(shard, table, key);
-                        import(shard, &storage::rows_that(shard, &body, belongs)?)?;
-                    }
-                },
-                STATE => self.state.write_all(&body)?,
-                _ => return Err(damaged("a chunk has an unknown type")),
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Completes the restore of a shard whose first stream has been read.
 fn restore_shard(
     config: &Config,
     environment: &Environment,
+    shard: ShardId,
     nodes: &BTreeMap<NodeId, PeerAddress>,
-    mut restore: ShardRestore,
+    streams: Vec<(BackupInfo, ChunkReader<impl Read>)>,
     part: Option<Arc<dyn Part>>,
 ) -> Result<BackupInfo, RestoreError> {
-    let rows = &environment.rows;
-    while let Some(stream) = restore.later.next() {
-        // Only a stream that overlaps the previous one can hold an older version of a row.
-        let overlaps = stream.0.after != restore.current.0.index;
-        restore.current = stream;
-        restore.state = restore.snapshots.spool()?;
-        restore.read_stream(part.as_deref(), &mut |shard, page| match overlaps {
-            true => rows.import(shard, page),
-            false => rows.import_newer(shard, page),
-        })?;
+    let (rows, snapshots) = (&environment.rows, (environment.open_snapshots)(shard)?);
+    // An interrupted restore may have left rows.
+    rows.clear(shard)?;
+    let mut found: Option<(BackupInfo, _)> = None;
+    for (about, mut pieces) in streams {
+        let before = found.as_ref().map_or(0, |(before, _)| before.index);
+        let follows = about.shard == shard && about.after <= before && about.index >= before;
+        if !follows
+            || found
+                .as_ref()
+                .is_some_and(|(before, _)| before.cluster != about.cluster)
+        {
+            let (after, index) = (about.after, about.index);
+            let why = format!(
+                "cannot restore shard {shard}: the backup of log entries {after} to {index} does not continue from entry {before}; use backups of the same cluster, oldest first and without gaps"
+            );
+            return Err(RestoreError::Invalid(why));
+        }
+        // Only a stream that overlaps the previous one can hold an older version of a row. The first stream fills
+        // an empty shard, which `import` does fastest.
+        let import = |page: &[u8]| match found.is_some() && about.after == before {
+            true => rows.import_newer(shard, page),
+            false => rows.import(shard, page),
+        };
+        let mut state = snapshots.spool()?;
+        while let Some((kind, body)) = pieces.read()? {
+            match kind {
+                ROWS => match part.as_ref().filter(|part| !part.has_all_rows()) {
+                    None => import(&body)?,
+                    Some(part) => {
+                        let belongs = |table, key: &[u8]| part.has_row(shard, table, key);
+                        import(&storage::rows_that(shard, &body, belongs)?)?;
+                    }
+                },
+                STATE => state.write_all(&body)?,
+                _ => return Err(damaged("a chunk has an unknown type").into()),
+            }
+        }
+        found = Some((about, state));
     }
-    let (snapshots, (about, _), mut state) = (restore.snapshots, restore.current, restore.state);
-    let shard = about.shard;
+    let Some((about, mut state)) = found else {
+        return Err(RestoreError::Invalid(format!(
+            "the backup contains no data for shard {shard}"
+        )));
+    };
     rows.barrier(shard, about.index)?;
     let (version, meta, at_ms) = read_head(&mut *state.read()?, config.reads)?;
     if index_of(&meta) != about.index {

@@ -237,11 +237,6 @@ pub struct Eviction {
     pub up_to_index: u64,
 }
 
-/// Receives a page from [`RowStore::export`] and the shard that it belongs to.
-pub type PageSink<'a> = dyn FnMut(ShardId, &[u8]) -> io::Result<()> + 'a;
-/// Supplies the pages for [`RowStore::load`]. It must stop at the sink's first error and return it.
-pub type PageSource<'a> = dyn FnMut(&mut PageSink<'_>) -> io::Result<()> + 'a;
-
 /// A key-value store that all shards of a node share.
 ///
 /// Reads see every written row, even before it is durable. After a storage failure, the store is stopped and returns
@@ -373,26 +368,14 @@ pub trait RowStore: Send + Sync + 'static {
     fn write_local(&self, _shard: ShardId, _row: Row) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// Imports a page whose rows are all newer than any stored row with the same key. This is several times faster than
-    /// [`Self::import`], which looks up each row.
+    /// Imports a page whose rows are all newer than any stored row with the same key. If their key range is in use, this
+    /// is several times faster than [`Self::import`], which then looks up each row.
     ///
     /// # Errors
     ///
     /// Fails in the same cases as [`Self::import`].
     fn import_newer(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
         self.import(shard, exported)
-    }
-    /// Calls `source` once, and imports every page that it supplies as [`Self::import`] would. The rows may not be
-    /// readable until this returns. Call [`Self::barrier`] to make them durable.
-    ///
-    /// This is much faster if the store is empty and the pages are full exports in ascending order of their shards. Rows
-    /// that are out of order are kept in memory until the end. Nothing else may use the store during the call.
-    ///
-    /// # Errors
-    ///
-    /// Fails in the same cases as [`Self::import`], or if `source` fails. Some of the rows may have been imported.
-    fn load(&self, source: &mut PageSource<'_>) -> io::Result<()> {
-        source(&mut |shard, page| self.import(shard, page))
     }
     /// Deletes all rows of `shard` and resets its durable index, syncing the change to disk. Used before the shard's
     /// replica is rebuilt or removed from this node.

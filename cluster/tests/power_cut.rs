@@ -50,6 +50,12 @@ fn rows_survive_power_loss_during_compactions() {
     cut_the_power("compacted-rows", 3);
 }
 
+#[test]
+#[ignore = "needs root and loop devices: cargo xtask suite storage"]
+fn rows_imported_before_a_barrier_survive_power_loss() {
+    cut_the_power("imports", 4);
+}
+
 fn cut_the_power(what: &str, seed: u64) {
     let mut random = SmallRng::seed_from_u64(seed);
     let disk = ImageDisk::create(256 << 20);

@@ -1,6 +1,6 @@
 //! The on-disk row store, built on sled 0.34.
 //!
-//! Each node has one database with one tree, so a single batch updates both the rows and the applied index.
+//! Each node has one database with one tree of rows, so a single batch updates both the rows and the applied index.
 //!
 //! ```text
 //!   write ──► pending batches ──► writer thread ──► sled     reads check the batches, then sled
@@ -13,13 +13,14 @@
 //! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
 //! kept small and segments large, because sled's blob files are never synced.
 //!
-//! Compaction moves sled's content to a compressed base file, so that sled holds only the recent changes.
+//! Compaction moves sled's content to a compressed base file, so that sled holds only the recent changes. Rows from a
+//! snapshot or a backup bypass sled where they can.
 
 mod base;
 mod compaction;
 mod database;
 mod evict;
-mod load;
+mod import;
 mod opening;
 mod reopen;
 mod write_batch;
@@ -44,7 +45,7 @@ use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
 use super::pin::{Pins, RowPin};
 use super::rows_codec::{self, ExportPage};
-use super::{Eviction, PageSource, RowStore, RowVersion, instruments};
+use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
 use crate::scheduling::block_in_place;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
@@ -85,8 +86,6 @@ struct Shared {
     queue: Mutex<Queue>,
     /// Held while changes are applied, so that an eviction sees no row change under it and a compaction misses none.
     writing: Mutex<Writing>,
-    /// Held while the next generation is built, so that a compaction and a load never overlap.
-    replacing: Mutex<()>,
     /// Tells the compaction thread to stop.
     is_closing: AtomicBool,
     /// Read-locked throughout a write, so that each write either precedes a pin or is seen by it.
@@ -409,33 +408,6 @@ impl Shared {
         damage.map_or(Ok(()), |error| Err(self.damaged(error)))
     }
 
-    /// Queues those of `rows` (full keys and stored values) that are newer than what the store has.
-    fn import(&self, shard: ShardId, rows: Vec<(Vec<u8>, Vec<u8>)>) -> io::Result<()> {
-        self.pins.read().fail(Some(shard), "the replica received a snapshot");
-        let keys = || rows.iter().map(|(key, _)| key);
-        // On a new replica, one lookup for the page replaces one for each row.
-        let is_vacant = match (keys().min(), keys().max()) {
-            (Some(first), Some(last)) => self.is_vacant(first, last)?,
-            _ => true,
-        };
-        let mut newer = Vec::new();
-        for (key, stored) in rows {
-            let (index, _) = rows_codec::read_row(&stored)?;
-            let present = if is_vacant { None } else { self.stored(&key)? };
-            let present = present
-                .map(|present| rows_codec::read_row(&present).map(|(index, _)| index))
-                .transpose();
-            if present
-                .map_err(|error| self.damaged(error))?
-                .is_none_or(|present| present < index)
-            {
-                newer.push((key, stored));
-            }
-        }
-        let put = |batch: &mut WriteBatch| newer.iter().for_each(|(key, stored)| batch.put(key, [&[], stored]));
-        self.enqueue(shard, None, put)
-    }
-
     fn damaged(&self, error: io::Error) -> io::Error {
         self.fail("kv_read", &error)
     }
@@ -569,11 +541,7 @@ impl RowStore for SledRows {
     }
 
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
-        self.shared.import(shard, rows_codec::read_export(shard, exported)?)
-    }
-
-    fn load(&self, source: &mut PageSource<'_>) -> io::Result<()> {
-        load::load(&self.shared, source)
+        import::import(&self.shared, shard, rows_codec::read_export(shard, exported)?)
     }
 
     fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {

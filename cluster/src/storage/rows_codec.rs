@@ -21,7 +21,7 @@ use crate::limits;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 
 pub(super) const SCHEMA_KEY: &[u8] = b"k";
-pub(super) const SCHEMA: u16 = 2;
+pub(super) const SCHEMA: u16 = 3;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
 /// The size in bytes of the sequence number and length that precede each row in a run (consecutive rows stored as one
@@ -183,7 +183,7 @@ pub(super) fn version(key: &[u8], stored: &[u8]) -> io::Result<RowVersion> {
 
 pub(super) fn read_number(stored: &[u8]) -> io::Result<u64> {
     Ok(u64::from_be_bytes(stored.try_into().map_err(|_| {
-        damaged("the stored index of the last applied log entry is not 8 bytes long")
+        damaged("a stored log index or file offset is not 8 bytes long")
     })?))
 }
 

@@ -26,6 +26,8 @@ pub(super) fn play(role: &str, dir: &Path) {
         "write-rows" => write_rows(dir, false),
         "write-compacted-rows" => write_rows(dir, true),
         "read-rows" | "read-compacted-rows" => read_rows(dir),
+        "write-imports" => write_imports(dir),
+        "read-imports" => read_imports(dir),
         _ => panic!("unknown role {role}"),
     }
 }
@@ -139,13 +141,18 @@ fn rows_of(index: u64) -> Vec<Row> {
     rows
 }
 
+fn open_rows(dir: &Path) -> SledRows {
+    match SledRows::open(&dir.join("rows")).unwrap() {
+        RowsOpened::Ready(rows) => rows,
+        RowsOpened::Resync { reason, .. } => panic!("the rows are damaged: {reason}"),
+    }
+}
+
 fn write_rows(dir: &Path, compacts: bool) {
     if compacts {
         fail::cfg("rows::compact_always", "return").unwrap();
     }
-    let RowsOpened::Ready(rows) = SledRows::open(&dir.join("rows")).unwrap() else {
-        panic!("a new row store must not need a resync")
-    };
+    let rows = open_rows(dir);
     let snapshots = SnapshotStore::open(&dir.join("snapshots"), SHARD).unwrap();
     // The parent's deadline fails the test if compactions do not run.
     while compacts && dir.join("rows/sled").exists() {
@@ -173,10 +180,7 @@ fn write_rows(dir: &Path, compacts: bool) {
 }
 
 fn read_rows(dir: &Path) {
-    let rows = match SledRows::open(&dir.join("rows")).unwrap() {
-        RowsOpened::Ready(rows) => rows,
-        RowsOpened::Resync { reason, .. } => panic!("the rows are damaged: {reason}"),
-    };
+    let rows = open_rows(dir);
     let durable = rows.durable_index(SHARD).unwrap();
     let mut expected = std::collections::BTreeMap::new();
     for row in (1..=durable).flat_map(rows_of) {
@@ -208,4 +212,34 @@ fn read_rows(dir: &Path) {
     // The recovered row store must also accept writes.
     rows.write(SHARD, durable + 1, rows_of(durable + 1)).unwrap();
     rows.barrier(SHARD, durable + 1).unwrap();
+}
+
+/// Returns a row that is large enough for its page to bypass sled.
+fn imported_row(index: u64) -> Row {
+    Row {
+        table: 1,
+        key: index.to_be_bytes().to_vec(),
+        value: Some(content(index, 20_000)),
+    }
+}
+
+fn write_imports(dir: &Path) {
+    let (source, rows) = (open_rows(&dir.join("source")), open_rows(dir));
+    for index in 1_u64.. {
+        source.write(SHARD, index, vec![imported_row(index)]).unwrap();
+        source.barrier(SHARD, index).unwrap();
+        let (page, _) = source.export(SHARD, index - 1, index, None, usize::MAX).unwrap();
+        rows.import(SHARD, &page).unwrap();
+        rows.barrier(SHARD, index).unwrap();
+        say("imports", index);
+    }
+}
+
+fn read_imports(dir: &Path) {
+    let rows = open_rows(dir);
+    let durable = rows.durable_index(SHARD).unwrap();
+    for row in (1..=durable).map(imported_row) {
+        assert!(rows.get(SHARD, 1, &row.key).unwrap() == row.value, "row {:?}", row.key);
+    }
+    say("imports", durable);
 }

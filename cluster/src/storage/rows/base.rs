@@ -1,4 +1,7 @@
-//! The base file: an immutable, sorted and compressed copy of the database as of its last compaction.
+//! Files of sorted, compressed and immutable blocks.
+//!
+//! The *base file* is a copy of the database as of its last compaction. The *import file* receives further blocks in
+//! any order. It holds only the blocks, and its owner stores their index entries.
 //!
 //! ```text
 //!   file     blocks, index, offset of the index (8), checksum of the offset (8), checksum of the index (8)
@@ -9,14 +12,15 @@
 //! Sizes are in bytes, and all numbers are big-endian. Only a few blocks and the index are kept in memory.
 //! The index takes about 0.3% of the size of the uncompressed rows.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use sled::IVec;
 use xxhash_rust::xxh3::xxh3_64;
 use zstd::bulk::Compressor;
@@ -38,17 +42,21 @@ pub(super) type Pair = (IVec, IVec);
 /// A cached block and its number.
 type CacheSlot = Mutex<Option<(usize, Arc<Block>)>>;
 
-/// An open base file.
-pub(super) struct Base {
+/// An open base file or import file. The key ranges of its blocks do not overlap.
+pub(super) struct BlockFile {
     path: PathBuf,
     file: File,
-    bytes: u64,
-    index: Vec<BlockLocation>,
+    /// The blocks by their first key.
+    index: RwLock<Index>,
     cache: Vec<CacheSlot>,
 }
 
+type Index = BTreeMap<Box<[u8]>, BlockLocation>;
+
+#[derive(Clone, Copy)]
 struct BlockLocation {
-    first_key: Box<[u8]>,
+    /// The position among the file's blocks.
+    number: usize,
     offset: u64,
     stored_len: u32,
     original_len: u32,
@@ -78,6 +86,10 @@ impl Block {
         self.pairs.partition_point(|(at, _)| self.bytes[at.clone()] < *key)
     }
 
+    fn last_key(&self) -> &[u8] {
+        self.pairs.last().map_or(&[], |(key, _)| &self.bytes[key.clone()])
+    }
+
     fn pair(&self, position: usize) -> Option<Pair> {
         let (key, value) = self.pairs.get(position)?.clone();
         Some((IVec::from(&self.bytes[key]), IVec::from(&self.bytes[value])))
@@ -97,40 +109,44 @@ fn put_part(bytes: &mut Vec<u8>, part: &[u8]) {
     bytes.extend_from_slice(part);
 }
 
-fn parse_index(mut bytes: &[u8]) -> Option<Vec<BlockLocation>> {
-    let (mut index, mut offset) = (Vec::new(), 0);
+/// Adds the index entries of consecutive blocks that start at `offset`. Returns the offset at which they end.
+fn add_entries(index: &mut Index, mut offset: u64, mut bytes: &[u8]) -> Option<u64> {
     while !bytes.is_empty() {
         let key = part_at(bytes, 0)?;
         let (stored_len, rest) = bytes[key.end..].split_first_chunk::<4>()?;
         let (original_len, rest) = rest.split_first_chunk::<4>()?;
         let (checksum, rest) = rest.split_first_chunk::<8>()?;
         let stored_len = u32::from_be_bytes(*stored_len);
-        index.push(BlockLocation {
-            first_key: Box::from(&bytes[key]),
+        let location = BlockLocation {
+            number: index.len(),
             offset,
             stored_len,
             original_len: u32::from_be_bytes(*original_len),
             checksum: u64::from_be_bytes(*checksum),
-        });
+        };
+        index.insert(Box::from(&bytes[key]), location);
         offset += u64::from(stored_len);
         bytes = rest;
     }
-    Some(index)
+    Some(offset)
 }
 
 fn damage_in(path: &Path, what: &str) -> io::Error {
-    damaged(&format!("the row store's base file {} {what}", path.display()))
+    damaged(&format!("the row store's file {} {what}", path.display()))
 }
 
-impl Base {
+/// Treats a missing file as damage.
+fn existing(path: &Path, opened: io::Result<File>) -> io::Result<File> {
+    opened.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => damage_in(path, "is missing"),
+        _ => error,
+    })
+}
+
+impl BlockFile {
     /// Opens a base file. Returns an `InvalidData` error if it is missing or damaged.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = match durable_file::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(damage_in(path, "is missing"));
-            }
-            opened => opened?,
-        };
+    pub(super) fn open_base(path: &Path) -> io::Result<Self> {
+        let file = existing(path, durable_file::open(path))?;
         let invalid = || damage_in(path, "has an invalid index");
         let bytes = file.metadata()?.len();
         let index_end = bytes.checked_sub(TRAILER_BYTES).ok_or_else(invalid)?;
@@ -147,29 +163,64 @@ impl Base {
         if xxh3_64(&index) != u64::from_be_bytes(checksum) {
             return Err(invalid());
         }
-        let base = Self {
+        Self::new(path, file, [(0, index)])
+    }
+
+    /// Opens an import file. `entries` holds the offset and index entry of each block. Returns an `InvalidData` error
+    /// if the file is missing or damaged.
+    pub(super) fn open_imports(path: &Path, entries: Vec<(u64, Vec<u8>)>) -> io::Result<Self> {
+        let opened = durable_file::retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
+        Self::new(path, existing(path, opened)?, entries)
+    }
+
+    fn new(path: &Path, file: File, entries: impl IntoIterator<Item = (u64, Vec<u8>)>) -> io::Result<Self> {
+        let opened = Self {
             path: path.to_owned(),
             file,
-            bytes,
-            index: parse_index(&index).ok_or_else(invalid)?,
+            index: RwLock::default(),
             cache: (0..CACHED_BLOCKS).map(|_| Mutex::new(None)).collect(),
         };
+        opened.publish(entries)?;
         let marker = path.with_extension(SUSPECT_EXTENSION);
         if marker.exists() {
             forget_cached(path)?;
-            (0..base.index.len()).try_for_each(|number| base.read_block(number).map(drop))?;
+            for location in opened.index.read().values() {
+                opened.read_block(location)?;
+            }
             fs::remove_file(marker)?;
         }
-        Ok(base)
+        Ok(opened)
+    }
+
+    /// Appends blocks durably, and returns the offset and index entry of each. Calls must not overlap.
+    pub(super) fn append(&self, blocks: &[EncodedBlock]) -> io::Result<Vec<(u64, Vec<u8>)>> {
+        let (mut offset, mut entries) = (self.bytes()?, Vec::new());
+        for block in blocks {
+            self.file.write_all_at(&block.stored, offset)?;
+            entries.push((offset, block.entry.clone()));
+            offset += block.stored.len() as u64;
+        }
+        self.file.sync_data()?;
+        Ok(entries)
+    }
+
+    /// Makes blocks readable. Each item is an offset and the index entries of the blocks that start there.
+    pub(super) fn publish(&self, entries: impl IntoIterator<Item = (u64, Vec<u8>)>) -> io::Result<()> {
+        let (bytes, mut index) = (self.bytes()?, self.index.write());
+        for (offset, entries) in entries {
+            if add_entries(&mut index, offset, &entries).is_none_or(|end| end > bytes) {
+                return Err(damage_in(&self.path, "does not match its index"));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the size of the file.
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+    pub(super) fn bytes(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
     }
 
-    fn read_block(&self, number: usize) -> io::Result<Block> {
-        let location = &self.index[number];
+    fn read_block(&self, location: &BlockLocation) -> io::Result<Block> {
         let mut stored = vec![0; location.stored_len as usize];
         self.file.read_exact_at(&mut stored, location.offset)?;
         if xxh3_64(&stored) != location.checksum {
@@ -182,49 +233,59 @@ impl Base {
         Block::parse(bytes).ok_or_else(|| damage_in(&self.path, "has a truncated block"))
     }
 
-    fn block(&self, number: usize) -> io::Result<Arc<Block>> {
+    fn block(&self, location: BlockLocation) -> io::Result<Arc<Block>> {
+        let number = location.number;
         let slot = &self.cache[number % CACHED_BLOCKS];
         let cached = slot.lock().clone().filter(|(cached, _)| *cached == number);
         if let Some((_, block)) = cached {
             return Ok(block);
         }
-        let block = Arc::new(self.read_block(number)?);
+        let block = Arc::new(self.read_block(&location)?);
         *slot.lock() = Some((number, block.clone()));
         Ok(block)
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> io::Result<Option<IVec>> {
-        let found = self.before(&[key, &[0]].concat())?;
-        Ok(found.filter(|(found, _)| found[..] == *key).map(|(_, value)| value))
+    /// Returns the last block whose first key is within `end`.
+    fn block_before(&self, end: Bound<&[u8]>) -> io::Result<Option<Arc<Block>>> {
+        let range = (Bound::Unbounded, end);
+        let found = self.index.read().range::<[u8], _>(range).next_back().map(|(_, at)| *at);
+        found.map(|location| self.block(location)).transpose()
+    }
+
+    /// Returns the first block whose first key sorts after `key`.
+    fn block_after(&self, key: &[u8]) -> io::Result<Option<Arc<Block>>> {
+        let range = (Bound::Excluded(key), Bound::Unbounded);
+        let found = self.index.read().range::<[u8], _>(range).next().map(|(_, at)| *at);
+        found.map(|location| self.block(location)).transpose()
+    }
+
+    /// Returns whether the key range of any block intersects `first..=last`.
+    pub(super) fn overlaps(&self, first: &[u8], last: &[u8]) -> io::Result<bool> {
+        let block = self.block_before(Bound::Included(last))?;
+        Ok(block.is_some_and(|block| block.last_key() >= first))
     }
 
     /// Returns the last pair whose key sorts before `until`.
     pub(super) fn before(&self, until: &[u8]) -> io::Result<Option<Pair>> {
-        let earlier = self.index.partition_point(|block| *block.first_key < *until);
-        let Some(number) = earlier.checked_sub(1) else {
-            return Ok(None);
-        };
-        let block = self.block(number)?;
-        Ok(block.rank(until).checked_sub(1).and_then(|last| block.pair(last)))
+        let block = self.block_before(Bound::Excluded(until))?;
+        Ok(block.and_then(|block| block.pair(block.rank(until).checked_sub(1)?)))
     }
 
     /// Returns a cursor at the first key that does not sort before `from`.
     pub(super) fn cursor(&self, from: &[u8]) -> Cursor<'_> {
-        let earlier = self.index.partition_point(|block| *block.first_key <= *from);
         Cursor {
-            base: self,
-            from: from.to_vec(),
-            next_block: earlier.saturating_sub(1),
+            file: self,
+            from: Some(IVec::from(from)),
             current: None,
         }
     }
 }
 
-/// Reads the pairs of a base file in order.
+/// Reads the pairs of a [`BlockFile`] in order.
 pub(super) struct Cursor<'a> {
-    base: &'a Base,
-    from: Vec<u8>,
-    next_block: usize,
+    file: &'a BlockFile,
+    /// The key to start at, until the first read.
+    from: Option<IVec>,
     /// The current block and the position of its next pair.
     current: Option<(Arc<Block>, usize)>,
 }
@@ -232,30 +293,81 @@ pub(super) struct Cursor<'a> {
 impl Cursor<'_> {
     /// Returns the next pair, or `None` at the end of the file.
     pub(super) fn advance(&mut self) -> io::Result<Option<Pair>> {
-        loop {
-            if let Some((block, position)) = &mut self.current
-                && let Some(pair) = block.pair(*position)
-            {
+        if let Some(from) = self.from.take() {
+            let block = match self.file.block_before(Bound::Included(&from))? {
+                Some(block) if *block.last_key() >= *from => Some(block),
+                _ => self.file.block_after(&from)?,
+            };
+            self.current = block.map(|block| (block.clone(), block.rank(&from)));
+        }
+        while let Some((block, position)) = &mut self.current {
+            if let Some(pair) = block.pair(*position) {
                 *position += 1;
                 return Ok(Some(pair));
             }
-            if self.next_block >= self.base.index.len() {
-                return Ok(None);
-            }
-            let block = self.base.block(self.next_block)?;
-            let position = block.rank(&self.from);
-            self.current = Some((block, position));
-            self.next_block += 1;
+            self.current = self.file.block_after(block.last_key())?.map(|next| (next, 0));
         }
+        Ok(None)
+    }
+}
+
+/// A compressed block and its index entry.
+pub(super) struct EncodedBlock {
+    stored: Vec<u8>,
+    entry: Vec<u8>,
+}
+
+/// Collects pairs into compressed blocks.
+pub(super) struct BlockEncoder {
+    compressor: Compressor<'static>,
+    block: Vec<u8>,
+    last_key: Vec<u8>,
+}
+
+impl BlockEncoder {
+    pub(super) fn new() -> io::Result<Self> {
+        Ok(Self {
+            compressor: Compressor::new(ZSTD_LEVEL)?,
+            block: Vec::new(),
+            last_key: Vec::new(),
+        })
+    }
+
+    /// Appends a pair, and returns the block that it completes. Keys must be in ascending order and not empty.
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> io::Result<Option<EncodedBlock>> {
+        // Lookups would silently miss rows in an unsorted file, and the original is about to be deleted.
+        if key <= self.last_key.as_slice() {
+            return Err(io::Error::other("the row store returned its keys out of order"));
+        }
+        self.last_key.clear();
+        self.last_key.extend_from_slice(key);
+        put_part(&mut self.block, key);
+        put_part(&mut self.block, value);
+        if self.block.len() < BLOCK_BYTES {
+            return Ok(None);
+        }
+        self.finish_block()
+    }
+
+    /// Completes the current block, unless it is empty.
+    pub(super) fn finish_block(&mut self) -> io::Result<Option<EncodedBlock>> {
+        let Some(first_key) = part_at(&self.block, 0) else {
+            return Ok(None);
+        };
+        let (stored, mut entry) = (self.compressor.compress(&self.block)?, Vec::new());
+        put_part(&mut entry, &self.block[first_key]);
+        entry.extend_from_slice(&(stored.len() as u32).to_be_bytes());
+        entry.extend_from_slice(&(self.block.len() as u32).to_be_bytes());
+        entry.extend_from_slice(&xxh3_64(&stored).to_be_bytes());
+        self.block.clear();
+        Ok(Some(EncodedBlock { stored, entry }))
     }
 }
 
 /// Writes a base file.
 pub(super) struct BaseWriter {
     file: File,
-    compressor: Compressor<'static>,
-    block: Vec<u8>,
-    last_key: Vec<u8>,
+    encoder: BlockEncoder,
     index: Vec<u8>,
     written: u64,
     unsynced: usize,
@@ -265,9 +377,7 @@ impl BaseWriter {
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         Ok(Self {
             file: File::create(path)?,
-            compressor: Compressor::new(ZSTD_LEVEL)?,
-            block: Vec::new(),
-            last_key: Vec::new(),
+            encoder: BlockEncoder::new()?,
             index: Vec::new(),
             written: 0,
             unsynced: 0,
@@ -276,30 +386,13 @@ impl BaseWriter {
 
     /// Appends a pair. Keys must be in ascending order and not empty.
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        // Lookups would silently miss rows in an unsorted file, and the original is about to be deleted.
-        if key <= self.last_key.as_slice() {
-            return Err(io::Error::other("the row store returned its keys out of order"));
-        }
-        self.last_key.clear();
-        self.last_key.extend_from_slice(key);
-        if self.block.len() >= BLOCK_BYTES {
-            self.write_block()?;
-        }
-        if self.block.is_empty() {
-            put_part(&mut self.index, key);
-        }
-        put_part(&mut self.block, key);
-        put_part(&mut self.block, value);
-        Ok(())
+        let completed = self.encoder.push(key, value)?;
+        completed.map_or(Ok(()), |block| self.write_block(block))
     }
 
-    fn write_block(&mut self) -> io::Result<()> {
-        let stored = self.compressor.compress(&self.block)?;
+    fn write_block(&mut self, EncodedBlock { stored, entry }: EncodedBlock) -> io::Result<()> {
         self.file.write_all(&stored)?;
-        self.index.extend_from_slice(&(stored.len() as u32).to_be_bytes());
-        self.index.extend_from_slice(&(self.block.len() as u32).to_be_bytes());
-        self.index.extend_from_slice(&xxh3_64(&stored).to_be_bytes());
-        self.block.clear();
+        self.index.extend_from_slice(&entry);
         self.written += stored.len() as u64;
         // One large sync at the end would delay the log's flushes, which share the disk.
         self.unsynced += stored.len();
@@ -312,8 +405,8 @@ impl BaseWriter {
 
     /// Writes the index and syncs the file.
     pub(super) fn finish(mut self) -> io::Result<()> {
-        if !self.block.is_empty() {
-            self.write_block()?;
+        if let Some(block) = self.encoder.finish_block()? {
+            self.write_block(block)?;
         }
         let checksum = xxh3_64(&self.index);
         let offset = self.written.to_be_bytes();

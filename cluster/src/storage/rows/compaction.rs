@@ -199,26 +199,14 @@ fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Replaces the current generation with one that has the same content.
+/// Replaces the current generation with the next one.
 fn compact(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
-    replace(shared, on_step, |old, base| copy(shared, old, base, on_step))
-}
-
-/// Replaces the current generation with the next one, whose base file `fill` writes. `fill` receives the current
-/// generation, and whatever it does not copy from there is lost unless it changes in the meantime.
-pub(super) fn replace(
-    shared: &Shared,
-    on_step: OnStep<'_>,
-    fill: impl FnOnce(&Database, &mut BaseWriter) -> io::Result<()>,
-) -> io::Result<()> {
-    let _replacing = shared.replacing.lock();
     let started = Instant::now();
     remove_leftovers(shared)?;
     let old = shared.database();
     let new = Arc::new(Database::create(&shared.folder, old.generation + 1)?);
     shared.writing.lock().next = Some(Ok(new.clone()));
-    let result =
-        write_base(shared, &new, on_step, |base| fill(&old, base)).and_then(|()| switch(shared, &new, on_step));
+    let result = write_base(shared, &old, &new, on_step).and_then(|()| switch(shared, &new, on_step));
     if let Err(error) = result {
         shared.writing.lock().next = None;
         close(new);
@@ -253,24 +241,10 @@ fn close(db: Arc<Database>) {
     });
 }
 
-/// Writes the base file of `new` and opens it.
-fn write_base(
-    shared: &Shared,
-    new: &Database,
-    on_step: OnStep<'_>,
-    fill: impl FnOnce(&mut BaseWriter) -> io::Result<()>,
-) -> io::Result<()> {
+/// Copies the content of `old` to the base file of `new`.
+fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
     let path = database::directory(&shared.folder, new.generation);
     let mut base = BaseWriter::create(&path.join(BASE_FILE))?;
-    fill(&mut base)?;
-    base.finish()?;
-    sync_dir(&path)?;
-    new.open_base(&shared.folder)?;
-    on_step(COPIED)
-}
-
-/// Copies the content of `old` to `base`.
-fn copy(shared: &Shared, old: &Database, base: &mut BaseWriter, on_step: OnStep<'_>) -> io::Result<()> {
     let (mut pairs, mut pacer) = (old.range(&[], None), Pacer::default());
     let (mut copied, mut next_report) = (0, 0);
     while let Some((key, value)) = shared.guarded("kv_scan", || pairs.next().transpose())? {
@@ -282,7 +256,10 @@ fn copy(shared: &Shared, old: &Database, base: &mut BaseWriter, on_step: OnStep<
         }
         pacer.pace();
     }
-    Ok(())
+    base.finish()?;
+    sync_dir(&path)?;
+    new.open_base(&shared.folder)?;
+    on_step(COPIED)
 }
 
 /// Makes `new` the current generation.

@@ -1,8 +1,8 @@
-//! One generation of the row store: a sled database with the recent changes, on top of an immutable base file.
+//! One generation of the row store: a sled database with the recent changes, on top of a base file and an import file.
 //!
-//! An empty value in sled hides a key of the base file. No stored value is empty. Generation 0 has no base file.
+//! No key is in both files. An empty value in sled hides a key of either, and no stored value is empty. Generation 0 has
+//! no base file.
 
-use std::cmp::Ordering;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::ops::Bound;
@@ -18,7 +18,7 @@ use sled::IVec;
 
 use super::super::durable_file::{self, create_directory, forget_cached, sync_dir};
 use super::super::rows_codec;
-use super::base::{Base, Cursor, Pair};
+use super::base::{BlockFile, Cursor, EncodedBlock, Pair};
 use crate::limits;
 
 /// The directory of generation 0. Later generations append a hyphen and their number.
@@ -29,6 +29,10 @@ const SLED_FILE: &str = "db";
 const SLED_CONFIG_FILE: &str = "conf";
 /// The base file within a generation's directory.
 pub(super) const BASE_FILE: &str = "base";
+/// The import file within a generation's directory.
+pub(super) const IMPORT_FILE: &str = "imports";
+/// The sled tree that maps the offset of each block in the import file to its index entry.
+const IMPORT_INDEX_TREE: &str = "imports";
 /// The file that holds the number of the current generation. It also distinguishes a store whose files were lost from
 /// a new one.
 const CURRENT_FILE: &str = "rows-created";
@@ -47,8 +51,10 @@ pub(super) struct Database {
     sled: sled::Db,
     /// A second descriptor for sled's data file, used for fdatasync.
     pub(super) file: File,
-    base: OnceLock<Base>,
-    /// The uncompressed size of what was removed from the base file since the database was opened.
+    base: OnceLock<BlockFile>,
+    imports: BlockFile,
+    import_index: sled::Tree,
+    /// The uncompressed size of what was removed from the two files since the database was opened.
     hidden_bytes: AtomicU64,
 }
 
@@ -57,6 +63,7 @@ impl Database {
     pub(super) fn create(folder: &Path, generation: u64) -> io::Result<Self> {
         let path = directory(folder, generation);
         create_directory(&path)?;
+        durable_file::retry_on_fd_exhaustion(|| File::create(path.join(IMPORT_FILE)))?.sync_all()?;
         let database = Self::load(&path, generation)?;
         durable_file::open(&path.join(SLED_CONFIG_FILE))?.sync_all()?;
         sync_dir(&path)?;
@@ -65,7 +72,7 @@ impl Database {
 
     /// Opens the generation's base file, which must be complete. Call this before the first read.
     pub(super) fn open_base(&self, folder: &Path) -> io::Result<()> {
-        let base = Base::open(&directory(folder, self.generation).join(BASE_FILE))?;
+        let base = BlockFile::open_base(&directory(folder, self.generation).join(BASE_FILE))?;
         self.base.get_or_init(|| base);
         Ok(())
     }
@@ -100,11 +107,16 @@ impl Database {
 
     fn load(path: &Path, generation: u64) -> io::Result<Self> {
         let sled = open_sled(path)?;
+        let import_index = run_sled(|| sled.open_tree(IMPORT_INDEX_TREE))?;
+        let decode = |(offset, entry): Pair| Ok((rows_codec::read_number(&offset)?, entry.to_vec()));
+        let entries = run_sled(|| import_index.iter().map(|pair| pair.and_then(decode)).collect())?;
         Ok(Self {
             generation,
             sled,
             file: durable_file::open(&path.join(SLED_FILE))?,
             base: OnceLock::new(),
+            imports: BlockFile::open_imports(&path.join(IMPORT_FILE), entries)?,
+            import_index,
             hidden_bytes: AtomicU64::new(0),
         })
     }
@@ -119,8 +131,13 @@ impl Database {
         self.sled.flush().map(drop)
     }
 
+    fn files(&self) -> impl Iterator<Item = &BlockFile> {
+        self.base.get().into_iter().chain([&self.imports])
+    }
+
+    /// Returns the size of the base file and the import file.
     pub(super) fn base_bytes(&self) -> u64 {
-        self.base.get().map_or(0, Base::bytes)
+        self.files().filter_map(|file| file.bytes().ok()).sum()
     }
 
     pub(super) fn bytes(&self) -> sled::Result<u64> {
@@ -136,14 +153,21 @@ impl Database {
         self.hidden_bytes.load(atomic::Ordering::Relaxed)
     }
 
-    fn get_from_base(&self, key: &[u8]) -> io::Result<Option<IVec>> {
-        self.base.get().map_or(Ok(None), |base| base.get(key))
+    /// Returns the last pair of either file whose key sorts before `until`, even if it is hidden.
+    fn before_in_files(&self, until: &[u8]) -> io::Result<Option<Pair>> {
+        self.files()
+            .try_fold(None, |last, file| Ok(last.max(file.before(until)?)))
+    }
+
+    fn get_from_files(&self, key: &[u8]) -> io::Result<Option<IVec>> {
+        let found = self.before_in_files(&[key, &[0]].concat())?;
+        Ok(found.filter(|(found, _)| found[..] == *key).map(|(_, value)| value))
     }
 
     pub(super) fn get(&self, key: &[u8]) -> sled::Result<Option<IVec>> {
         match self.sled.get(key)? {
             Some(value) => Ok(Some(value).filter(|value| !value.is_empty())),
-            None => Ok(self.get_from_base(key)?),
+            None => Ok(self.get_from_files(key)?),
         }
     }
 
@@ -151,12 +175,16 @@ impl Database {
     /// step over every hidden key to find the next one.
     pub(super) fn range(&self, from: &[u8], until: Option<&[u8]>) -> Pairs<'_> {
         let end = until.map_or(Bound::Unbounded, Bound::Excluded);
+        let recent = self.sled.range::<&[u8], _>((Bound::Included(from), end));
+        let base = self.base.get().map(|base| Source::File(base.cursor(from)));
         Pairs {
-            recent: Some(self.sled.range::<&[u8], _>((Bound::Included(from), end))),
-            base: self.base.get().map(|base| base.cursor(from)),
+            sources: [
+                Some(Source::Sled(recent)),
+                base,
+                Some(Source::File(self.imports.cursor(from))),
+            ],
+            heads: Default::default(),
             until: until.map(IVec::from),
-            next_recent: None,
-            next_base: None,
         }
     }
 
@@ -167,7 +195,7 @@ impl Database {
         let mut earlier = self.sled.range(table..=key);
         loop {
             let recent = earlier.next_back().transpose()?;
-            let base = self.base.get().map_or(Ok(None), |base| base.before(&until))?;
+            let base = self.before_in_files(&until)?;
             let base = base.filter(|(first, _)| first.starts_with(table));
             let last = match (recent, base) {
                 (Some(recent), Some(base)) if base.0 > recent.0 => Some(base),
@@ -185,13 +213,36 @@ impl Database {
         }
     }
 
+    /// Adds blocks whose rows have keys in `first..=last`, unless that range is in use. Returns whether it did. The blocks
+    /// survive a crash if any later change does. No change may be applied during the call.
+    pub(super) fn ingest(&self, first: &[u8], last: &[u8], blocks: &[EncodedBlock]) -> sled::Result<bool> {
+        // The range may look empty although it has hidden keys, or lies between two keys of a block.
+        let is_used = self.sled.range(first..=last).next().transpose()?.is_some()
+            || self
+                .range(first, Some(&[last, &[0]].concat()))
+                .next()
+                .transpose()?
+                .is_some()
+            || self.imports.overlaps(first, last)?;
+        if is_used {
+            return Ok(false);
+        }
+        // The blocks are durable before sled refers to them. A crash in between leaves only unused bytes.
+        let entries = self.imports.append(blocks)?;
+        for (offset, entry) in &entries {
+            self.import_index.insert(offset.to_be_bytes(), entry.as_slice())?;
+        }
+        self.imports.publish(entries)?;
+        Ok(true)
+    }
+
     /// Applies changes atomically.
     pub(super) fn apply(&self, changes: Vec<Change>) -> sled::Result<()> {
         let (mut batch, count) = (sled::Batch::default(), changes.len());
         for (key, value) in changes {
             if let Some(value) = value {
                 batch.insert(key, value);
-            } else if let Some(hidden) = self.get_from_base(&key)? {
+            } else if let Some(hidden) = self.get_from_files(&key)? {
                 let bytes = (key.len() + hidden.len()) as u64;
                 self.hidden_bytes.fetch_add(bytes, atomic::Ordering::Relaxed);
                 batch.insert(key, Vec::<u8>::new());
@@ -221,32 +272,36 @@ impl Database {
     }
 }
 
-/// The pairs of a key range, merged from sled and the base file. Each source is `None` once it is exhausted.
+enum Source<'a> {
+    Sled(sled::Iter),
+    File(Cursor<'a>),
+}
+
+/// The pairs of a key range, merged from sled and the two files.
 pub(super) struct Pairs<'a> {
-    recent: Option<sled::Iter>,
-    base: Option<Cursor<'a>>,
+    /// The sources in order of precedence. Each is `None` once it is exhausted.
+    sources: [Option<Source<'a>>; 3],
+    /// The next pair of each source, if it has been read.
+    heads: [Option<Pair>; 3],
     until: Option<IVec>,
-    next_recent: Option<Pair>,
-    next_base: Option<Pair>,
 }
 
 impl Pairs<'_> {
     fn look_ahead(&mut self) -> sled::Result<()> {
-        if self.next_recent.is_none()
-            && let Some(recent) = &mut self.recent
+        for (source, head) in self
+            .sources
+            .iter_mut()
+            .zip(&mut self.heads)
+            .filter(|(_, head)| head.is_none())
         {
-            self.next_recent = recent.next().transpose()?;
-            if self.next_recent.is_none() {
-                self.recent = None;
-            }
-        }
-        if self.next_base.is_none()
-            && let Some(base) = &mut self.base
-        {
-            let (next, until) = (base.advance()?, self.until.as_ref());
-            self.next_base = next.filter(|(key, _)| until.is_none_or(|until| key < until));
-            if self.next_base.is_none() {
-                self.base = None;
+            let next = match source {
+                Some(Source::Sled(pairs)) => pairs.next().transpose()?,
+                Some(Source::File(cursor)) => cursor.advance()?,
+                None => continue,
+            };
+            *head = next.filter(|(key, _)| self.until.as_ref().is_none_or(|until| key < until));
+            if head.is_none() {
+                *source = None;
             }
         }
         Ok(())
@@ -261,18 +316,13 @@ impl Iterator for Pairs<'_> {
             if let Err(error) = self.look_ahead() {
                 return Some(Err(error));
             }
-            let order = match (&self.next_recent, &self.next_base) {
-                (Some((recent, _)), Some((base, _))) => recent[..].cmp(&base[..]),
-                (Some(_), None) => Ordering::Less,
-                (None, _) => Ordering::Greater,
-            };
-            match order {
-                Ordering::Greater => return self.next_base.take().map(Ok),
-                Ordering::Equal => self.next_base = None,
-                Ordering::Less => {}
+            // Among equal keys, `min_by_key` returns the first.
+            let (key, value) = self.heads.iter().flatten().min_by_key(|(key, _)| key)?.clone();
+            for head in &mut self.heads {
+                head.take_if(|(other, _)| *other == key);
             }
-            if let Some(pair) = self.next_recent.take().filter(|(_, value)| !value.is_empty()) {
-                return Some(Ok(pair));
+            if !value.is_empty() {
+                return Some(Ok((key, value)));
             }
         }
     }
@@ -314,7 +364,9 @@ pub(super) fn remove_generations(folder: &Path, kept: Option<u64>) -> io::Result
         if Some(generation) != kept {
             let path = directory(folder, generation);
             // This only spreads the work. The removal reports what matters.
-            let _ = shrink(&path.join(BASE_FILE));
+            for name in [BASE_FILE, IMPORT_FILE] {
+                let _ = shrink(&path.join(name));
+            }
             fs::remove_dir_all(path)?;
         }
     }

@@ -79,7 +79,6 @@ impl SledRows {
             database: RwLock::new(Arc::new(db)),
             queue: Mutex::new(queue),
             writing: Mutex::default(),
-            replacing: Mutex::default(),
             is_closing: AtomicBool::new(false),
             pins: RwLock::default(),
             work: Condvar::new(),

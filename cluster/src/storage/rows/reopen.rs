@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use super::super::RowStore;
 use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
-use crate::storage::{Eviction, PageSource, RowPin, RowVersion};
+use crate::storage::{Eviction, RowPin, RowVersion};
 
 /// How long to wait for calls in progress to release a failed store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -138,10 +138,6 @@ impl RowStore for ReopenedRows {
 
     fn import_newer(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
         self.rows()?.import_newer(shard, exported)
-    }
-
-    fn load(&self, source: &mut PageSource<'_>) -> io::Result<()> {
-        self.rows()?.load(source)
     }
 
     fn clear(&self, shard: ShardId) -> io::Result<()> {

@@ -350,14 +350,12 @@ fn exported_model(seed: u64) -> (Model, Vec<Vec<u8>>) {
     (model, pages)
 }
 
-fn load(rows: &SledRows, shards: &[ShardId], pages: &[Vec<u8>]) {
-    let result = rows.load(&mut |import| {
-        for shard in shards {
-            pages.iter().try_for_each(|page| import(*shard, page))?;
-        }
-        Ok(())
-    });
-    result.unwrap();
+fn import(rows: &SledRows, shard: ShardId, pages: &[Vec<u8>]) {
+    pages.iter().for_each(|page| rows.import(shard, page).unwrap());
+}
+
+fn import_file(dir: &Path, generation: u64) -> std::path::PathBuf {
+    database::directory(dir, generation).join(database::IMPORT_FILE)
 }
 
 /// Returns every row of a shard in storage order, so that overlapping runs show up as duplicates.
@@ -368,29 +366,37 @@ fn stored_rows(rows: &SledRows, shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn a_load_bypasses_sled_and_matches_an_import() {
+fn an_import_into_an_empty_range_bypasses_sled() {
     let (mut model, pages) = exported_model(3);
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (loaded, imported, shards) = (open(dir.path()), open(other.path()), [ShardId(0), SHARD]);
-    load(&loaded, &shards, &pages);
-    assert_eq!(loaded.shared.queue.lock().queued, 0);
+    let (loaded, through_sled, shards) = (open(dir.path()), open(other.path()), [SHARD, ShardId(0)]);
+    // Shards are transferred concurrently. Only the last page may be too small to bypass sled.
+    for (number, page) in (1..).zip(&pages) {
+        for shard in shards {
+            let before = loaded.shared.database().base_bytes();
+            loaded.import(shard, page).unwrap();
+            through_sled.import_newer(shard, page).unwrap();
+            let has_bypassed = loaded.shared.database().base_bytes() > before && loaded.shared.queue.lock().bytes == 0;
+            assert!(has_bypassed || number == pages.len(), "page {number}");
+        }
+    }
     for shard in shards {
-        pages.iter().for_each(|page| imported.import(shard, page).unwrap());
-        imported.barrier(shard, model.index).unwrap();
+        through_sled.barrier(shard, model.index).unwrap();
         loaded.barrier(shard, model.index).unwrap();
-        assert!(stored_rows(&loaded, shard) == stored_rows(&imported, shard));
+        assert!(stored_rows(&loaded, shard) == stored_rows(&through_sled, shard));
     }
     model.check(&loaded);
     drop(loaded);
     let loaded = open(dir.path());
     model.check(&loaded);
     model.change(&loaded);
+    model.check(&loaded);
     compact(&loaded.shared, &|_| Ok(())).unwrap();
     model.check(&loaded);
 }
 
 #[test]
-fn a_load_accepts_late_and_repeated_rows() {
+fn an_import_accepts_late_and_repeated_rows() {
     let (mut model, pages) = exported_model(4);
     let mut mixed = Vec::new();
     // Every third row is late, which leaves gaps in the runs. Then every row arrives again.
@@ -402,51 +408,94 @@ fn a_load_accepts_late_and_repeated_rows() {
     mixed.extend(pages.iter().cloned());
     let dir = tempfile::tempdir().unwrap();
     let rows = open(dir.path());
-    load(&rows, &[SHARD], &mixed);
-    assert_eq!(database::generations(dir.path()).unwrap(), [1]);
+    import(&rows, SHARD, &mixed);
     rows.barrier(SHARD, model.index).unwrap();
     model.check(&rows);
     assert_eq!(stored_rows(&rows, SHARD).len(), model.rows.len());
 }
 
 #[test]
-fn a_load_keeps_the_rows_of_a_store_that_is_not_empty() {
-    let (mut model, pages) = exported_model(5);
-    let dir = tempfile::tempdir().unwrap();
-    let rows = open(dir.path());
-    rows.write(ShardId(2), 1, vec![row(1, 7, 1)]).unwrap();
-    load(&rows, &[SHARD], &pages);
-    rows.barrier(SHARD, model.index).unwrap();
-    model.check(&rows);
-    assert_eq!(rows.written_at(ShardId(2), 1, &key(7)).unwrap(), Some(1));
+fn an_import_between_two_keys_of_an_imported_block_hides_neither() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (source, rows) = (open(dir.path()), open(other.path()));
+    fill_and_compact(&source, 250);
+    let (page, _) = source.export(SHARD, 0, 1, None, usize::MAX).unwrap();
+    for is_middle in [false, true] {
+        let is_wanted = |_: u8, key: &[u8]| (50..200).contains(&key[7]) == is_middle;
+        import(&rows, SHARD, &[rows_codec::rows_that(SHARD, &page, is_wanted).unwrap()]);
+    }
+    assert_eq!(content(&rows, 1), content(&source, 1));
+    assert_eq!(rows.written_at(SHARD, 1, &key(249)).unwrap(), Some(1));
 }
 
 #[test]
-fn an_interrupted_load_can_be_repeated() {
-    let (mut model, pages) = exported_model(6);
-    let [dir, during, after] = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let rows = open(dir.path());
-    let failed = rows.load(&mut |import| {
-        pages.iter().try_for_each(|page| import(SHARD, page))?;
-        copy_directory(dir.path(), during.path())?;
-        import(SHARD, b"not a page")
-    });
-    assert_eq!(failed.unwrap_err().kind(), io::ErrorKind::InvalidData);
-    assert!(stored_rows(&rows, SHARD).is_empty());
-    assert_eq!(database::generations(dir.path()).unwrap(), [0]);
-    load(&rows, &[SHARD], &pages);
-    copy_directory(dir.path(), after.path()).unwrap();
-
-    // The copies are what a crash leaves during the load, and between the load and the barrier.
-    for (crashed, row_count, generation) in [(during, 0, 1), (after, model.rows.len(), 2)] {
-        let rows = open(crashed.path());
-        assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
-        assert_eq!(stored_rows(&rows, SHARD).len(), row_count);
-        rows.clear(SHARD).unwrap();
-        load(&rows, &[SHARD], &pages);
-        assert_eq!(database::generations(crashed.path()).unwrap(), [generation]);
+fn an_import_at_any_step_of_a_compaction_keeps_all_shards() {
+    let (mut model, pages) = exported_model(5);
+    for at in [COPYING, COPIED, SWITCHED] {
+        let dir = tempfile::tempdir().unwrap();
+        let (rows, neighbors) = (open(dir.path()), [ShardId(0), ShardId(2)]);
+        for shard in neighbors {
+            rows.write(shard, 1, vec![row(1, 7, 1)]).unwrap();
+            rows.barrier(shard, 1).unwrap();
+        }
+        let on_step = |step: &'static str| {
+            if step == at {
+                import(&rows, SHARD, &pages);
+            }
+            Ok(())
+        };
+        compact(&rows.shared, &on_step).unwrap();
         rows.barrier(SHARD, model.index).unwrap();
         model.check(&rows);
+        for shard in neighbors {
+            assert_eq!(rows.written_at(shard, 1, &key(7)).unwrap(), Some(1));
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_import_can_be_resumed_or_started_again() {
+    let (mut model, pages) = exported_model(6);
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
+    import(&rows, SHARD, &pages[..1]);
+    rows.barrier(SHARD, 0).unwrap();
+    let durable = stored_rows(&rows, SHARD);
+    import(&rows, SHARD, &pages[1..]);
+    for starts_again in [false, true] {
+        let crashed = tempfile::tempdir().unwrap();
+        copy_directory(dir.path(), crashed.path()).unwrap();
+        let rows = open(crashed.path());
+        assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
+        assert!(stored_rows(&rows, SHARD).starts_with(&durable));
+        if starts_again {
+            rows.clear(SHARD).unwrap();
+            assert!(stored_rows(&rows, SHARD).is_empty());
+        }
+        import(&rows, SHARD, &pages);
+        rows.barrier(SHARD, model.index).unwrap();
+        drop(rows);
+        let rows = open(crashed.path());
+        model.check(&rows);
+        assert_eq!(stored_rows(&rows, SHARD).len(), model.rows.len());
+    }
+}
+
+#[test]
+fn a_lost_or_truncated_import_file_quarantines_the_store() {
+    let (model, pages) = exported_model(7);
+    let damages: [fn(&Path); 2] = [
+        |file| fs::remove_file(file).unwrap(),
+        |file| fs::write(file, &fs::read(file).unwrap()[1..]).unwrap(),
+    ];
+    for damage in damages {
+        let dir = tempfile::tempdir().unwrap();
+        let rows = open(dir.path());
+        import(&rows, SHARD, &pages);
+        rows.barrier(SHARD, model.index).unwrap();
+        drop(rows);
+        damage(&import_file(dir.path(), 0));
+        assert!(matches!(SledRows::open(dir.path()).unwrap(), RowsOpened::Resync { .. }));
     }
 }
 

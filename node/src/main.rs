@@ -13,10 +13,10 @@
 
 mod cli;
 
-/// The global allocator. mimalloc is used because memory is often allocated on one thread and freed on another, which
-/// makes the system allocator take a lock.
+/// The global allocator. Memory is often allocated on one thread and freed on another, which makes the system allocator
+/// take a lock. jemalloc's background threads also return memory after a peak, of which mimalloc kept most.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> std::process::ExitCode {
     cli::main()

@@ -175,29 +175,99 @@ async fn redaction_replaces_the_segment() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn retention_frees_the_space() {
-    let nodes = start(1).await;
-    // The text does not compress well, so its segment is by far the largest object.
+/// Imports a conversation of 30 days ago, and returns its ID. `order` sorts it among the others of that day. Its text does
+/// not compress well, so its segment is by far the largest object.
+async fn import_old(nodes: &Nodes, customer: &str, order: u64) -> String {
     let word = |n: u64| format!("{:x} ", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    let (text, at_ms) = (
-        (1..1500).map(word).collect::<String>(),
-        (unix_now_s() - 30 * 86_400) * 1000,
-    );
+    let text: String = (1..1500).map(word).collect();
+    let at_ms = (unix_now_s() / 86_400 - 30) * 86_400_000 + order;
     let old = json!({
-        "external_id": "1", "contact": { "id": "ann" }, "started_at_ms": at_ms, "closed_at_ms": at_ms + 1000,
-        "messages": [{ "author": "customer", "at_ms": at_ms, "text": format!("wisteria {text}") }],
+        "external_id": customer, "contact": { "id": customer }, "started_at_ms": at_ms, "closed_at_ms": at_ms + 1000,
+        "messages": [{ "author": "customer", "at_ms": at_ms, "text": format!("hello from {customer} wisteria {text}") }],
     });
     let url = nodes.cluster.admin_url(1).unwrap() + &protocol::import::path(TENANT);
     let import = nodes.http.post(url).bearer_auth(nodes.cluster.admin_key());
     let import = import.header("content-type", protocol::import::MEDIA_TYPE);
-    import
-        .body(format!("{old}\n"))
-        .send()
-        .await
-        .unwrap()
-        .error_for_status()
-        .unwrap();
+    let response = import.body(format!("{old}\n")).send().await.unwrap();
+    let report: Value = response.error_for_status().unwrap().json().await.unwrap();
+    report["results"][0]["conversation"].as_str().unwrap().to_owned()
+}
+
+/// Adds a retention rule that expires the conversations of [`import_old`].
+async fn expire_old(nodes: &Nodes) {
+    let rule = json!({ "retention_days": 7 });
+    nodes
+        .admin(Method::PUT, "resources/retention_rule/week", Some(rule))
+        .await;
+    // A new tenant makes the leader apply the rules at once, instead of within a minute. So would a restart, but a
+    // segment that expires just as the node starts may be left to the much later search for unused objects.
+    let file = nodes.dir().join("other.toml");
+    let other = "[tenant]\nname = \"other\"\n[[queue]]\nname = \"general\"\n[fallback]\nqueues = [\"general\"]\n";
+    fs::write(&file, other).unwrap();
+    nodes.cluster.load_tenant(&file, TenantId(TENANT.0 + 1)).unwrap();
+}
+
+fn largest_object(nodes: &Nodes, node: u64) -> PathBuf {
+    let bytes = |path: &PathBuf| path.metadata().map_or(0, |file| file.len());
+    objects(nodes, node).into_iter().max_by_key(bytes).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn held_conversation_outlives_its_expired_segment() {
+    let mut nodes = start(1).await;
+    import_old(&nodes, "ann", 1).await;
+    let held = import_old(&nodes, "bob", 2).await;
+    import_old(&nodes, "cy", 3).await;
+    seal(&nodes, 3).await;
+    let segment = largest_object(&nodes, 1);
+    let key = json!({ "name": "legal", "scopes": ["data:erase", "conversations:read"] });
+    let key = nodes.admin(Method::POST, "api-keys", Some(key)).await;
+    let (path, reason) = (format!("conversations/{held}/hold"), json!({ "reason": "case 7" }));
+    let (status, hold) = nodes
+        .call(Method::PUT, &path, key["secret"].as_str().unwrap(), Some(&reason))
+        .await;
+    assert_eq!(status, 200, "{hold}");
+
+    expire_old(&nodes).await;
+    until("the segment is replaced", async || !segment.exists()).await;
+    until("only the held conversation is found", async || {
+        search(&nodes, "wisteria").await == Some(1)
+    })
+    .await;
+    restart(&mut nodes).await;
+    assert!(is_readable(&nodes, "bob", &held).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_segment_blocks_neither_backups_nor_retention() {
+    let mut nodes = start(3).await;
+    let (lost, recent) = (import_old(&nodes, "ann", 0).await, converse(&nodes, "mia").await);
+    seal(&nodes, 2).await;
+    let copies = [1, 2, 3].map(|node| largest_object(&nodes, node));
+    copies.iter().for_each(|copy| fs::remove_file(copy).unwrap());
+    let name = copies[0].file_name().unwrap().to_str().unwrap();
+
+    super::backups::back_up_and_restore_without(&mut nodes, name).await;
+    assert!(is_readable(&nodes, "mia", &recent).await);
+    assert_eq!(transcript(&nodes, "ann", &lost).await.1["code"], "archive_corrupt");
+    let is_reported = async || {
+        nodes
+            .cluster
+            .kaiwa(1, &["archive", "status"])
+            .await
+            .unwrap()
+            .contains(name)
+    };
+    until("the segment is reported", &is_reported).await;
+
+    expire_old(&nodes).await;
+    until("the segment has expired", async || !is_reported().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_frees_the_space() {
+    let nodes = start(1).await;
+    import_old(&nodes, "ann", 0).await;
     let recent = converse(&nodes, "mia").await;
     seal(&nodes, 2).await;
     until("the old conversation is found", async || {
@@ -210,16 +280,7 @@ async fn retention_frees_the_space() {
     };
     let before = bytes(&nodes);
 
-    let rule = json!({ "retention_days": 7 });
-    nodes
-        .admin(Method::PUT, "resources/retention_rule/week", Some(rule))
-        .await;
-    // A new tenant makes the leader apply the rules at once, instead of within a minute. So would a restart, but a
-    // segment that expires just as the node starts may be left to the much later search for unused objects.
-    let file = nodes.dir().join("other.toml");
-    let other = "[tenant]\nname = \"other\"\n[[queue]]\nname = \"general\"\n[fallback]\nqueues = [\"general\"]\n";
-    fs::write(&file, other).unwrap();
-    nodes.cluster.load_tenant(&file, TenantId(TENANT.0 + 1)).unwrap();
+    expire_old(&nodes).await;
     until("the expired segment is deleted", async || {
         bytes(&nodes) + 8_000 < before
     })

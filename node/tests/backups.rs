@@ -153,6 +153,21 @@ pub(super) async fn back_up_and_restore_archive(nodes: &mut Nodes) {
     restored(nodes, &backup, &[1, 2, 3], &[]).await;
 }
 
+/// Backs up a cluster that has lost the archive object `name`, and replaces it with one node that is restored without it.
+pub(super) async fn back_up_and_restore_without(nodes: &mut Nodes, name: &str) {
+    let backup = nodes.dir().join("backup").display().to_string();
+    for command in ["create", "verify", "prune"] {
+        let (done, output) = kaiwa(nodes, SECRET, &["backup", command, &backup]);
+        assert!(
+            !done && output.contains(name) && output.contains("--skip-damaged"),
+            "{output}"
+        );
+    }
+    let (done, output) = kaiwa(nodes, SECRET, &["backup", "prune", &backup, "--skip-damaged"]);
+    assert!(done && output.contains(name), "{output}");
+    restored(nodes, &backup, &[1], &["--skip-damaged"]).await;
+}
+
 /// Returns the content of each file of a backup.
 fn files_in(backup: &str) -> BTreeMap<PathBuf, Vec<u8>> {
     let list = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());

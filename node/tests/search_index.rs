@@ -34,20 +34,43 @@ async fn total(nodes: &Nodes, node: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_finds_acknowledged_messages_after_a_crash_and_a_reindex() {
-    let mut nodes = Nodes::with_tenant(3, &file("\"support\"")).await;
+    crash_and_reindex(&mut Nodes::with_tenant(3, &file("\"support\"")).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs OpenSearch: cargo xtask suite history opensearch"]
+async fn shared_index_stays_complete_when_each_node_fails() {
+    let url = std::env::var("KAIWA_TEST_OPENSEARCH_URL").unwrap();
+    let settings = [("KAIWA_SEARCH__OPENSEARCH_URL", url.as_str())];
+    let mut nodes = Nodes::with_tenant_in(3, &file("\"support\""), &settings).await;
+    crash_and_reindex(&mut nodes).await;
+    // Only the leader writes to the index. It is killed before it has indexed the latest conversation.
+    for node in 1..=3 {
+        start(&nodes, &format!("customer-{node}")).await;
+        nodes.cluster.kill(node).unwrap();
+        assert_eq!(total(&nodes, node % 3 + 1).await, 3 + node);
+        nodes.cluster.start_node(node).unwrap();
+        nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    }
+    let status = nodes.admin(Method::GET, "search-index", None).await;
+    assert_eq!(status["shared"], true, "{status}");
+}
+
+/// Starts three conversations, and checks that all nodes find them after a crash and a rebuild.
+async fn crash_and_reindex(nodes: &mut Nodes) {
     for (count, customer) in [(1, "ann"), (2, "bob")] {
-        start(&nodes, customer).await;
+        start(nodes, customer).await;
         for node in 1..=3 {
-            assert_eq!(total(&nodes, node).await, count, "node {node}");
+            assert_eq!(total(nodes, node).await, count, "node {node}");
         }
     }
 
     nodes.cluster.kill(3).unwrap();
     // This waits for a leader, in case the killed node was one.
-    assert_eq!(total(&nodes, 1).await, 2);
-    start(&nodes, "eve").await;
+    assert_eq!(total(nodes, 1).await, 2);
+    start(nodes, "eve").await;
     nodes.cluster.start_node(3).unwrap();
-    assert_eq!(total(&nodes, 3).await, 3);
+    assert_eq!(total(nodes, 3).await, 3);
 
     let output = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
         .args(["reindex", "--admin", &nodes.cluster.admin_url(3).unwrap()])
@@ -59,5 +82,5 @@ async fn every_node_finds_acknowledged_messages_after_a_crash_and_a_reindex() {
         output.status.success() && printed.contains("3 conversations"),
         "{output:?}"
     );
-    assert_eq!(total(&nodes, 3).await, 3);
+    assert_eq!(total(nodes, 3).await, 3);
 }

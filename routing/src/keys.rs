@@ -7,6 +7,9 @@
 //! erased one (as in the constrained pseudorandom functions of Boneh and Waters, 2013). A live key therefore needs no
 //! storage, and each erasure adds a few kilobytes.
 //!
+//! A child's seed is its position, encrypted with AES-128 under the parent's seed. A key is up to 127 steps from the root,
+//! and every read of an archived conversation derives one, so a step must be cheaper than a hash.
+//!
 //! Each conversation has a subtree of 2^15 leaves, called slots. Slot 0 encrypts everything that is erased only with
 //! the whole conversation. The rest of the lower half holds one key per message, so that a single message can be
 //! redacted. The third quarter holds the keys of the entries that replace redacted ones. The last quarter holds the keys
@@ -15,11 +18,16 @@
 mod erased;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
+use aes::Aes128Enc;
+use aes::cipher::{BlockEncrypt, KeyInit};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use self::erased::Expiry;
+pub use self::erased::{ErasedKeys, Expiry};
+use crate::chunked_map::ChunkedMap;
 use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 
 /// The 128-bit secret of a node in the key tree. The seed of a leaf is an encryption key.
@@ -53,6 +61,11 @@ impl KeyPath {
     fn halves(self) -> [Self; 2] {
         let marker = 1 << (127 - self.bits());
         [Self(self.0 ^ marker | marker >> 1), Self(self.0 | marker >> 1)]
+    }
+
+    /// Returns the range that holds the positions of this node and of all nodes below it. Those of siblings are adjacent.
+    fn span(self) -> RangeInclusive<u128> {
+        self.0 & (self.0 - 1)..=self.0 | (self.0 - 1)
     }
 
     fn covers(self, other: Self) -> bool {
@@ -105,12 +118,8 @@ impl KeyPath {
     }
 
     /// Derives the key at `leaf` from this node's `seed`. `leaf` must be in this node's subtree.
-    pub fn derive(self, mut seed: Seed, leaf: Self) -> Seed {
-        let mut place = self;
-        while place.bits() < leaf.bits() {
-            (place, seed) = below(place, seed, leaf)[0];
-        }
-        seed
+    pub fn derive(self, seed: Seed, leaf: Self) -> Seed {
+        (self.bits()..leaf.bits()).fold(seed, |seed, depth| child_seed(&seed, Self::of(leaf.0, depth + 1)))
     }
 
     /// Returns the position in the key tree of the key that encrypts a customer's contact data.
@@ -201,7 +210,9 @@ fn halves(hash: Sha256) -> [Seed; 2] {
 pub struct Keys {
     /// The stored secret seeds, each of which derives the keys in one subtree of the key tree. The subtrees do not
     /// overlap. A key outside all of them has been erased.
-    pub(crate) seeds: BTreeMap<KeyPath, Seed>,
+    ///
+    /// Each erasure adds dozens of seeds, and clones the tree if a reader holds it, so the clones share their chunks.
+    pub(crate) seeds: ChunkedMap<KeyPath, Seed>,
     /// The number of times that each customer's data has been erased, indexed by a hash of the customer ID. The count
     /// is part of the key derivation, so a customer who returns after an erasure gets a new encryption key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
@@ -216,7 +227,7 @@ impl Keys {
     /// Creates a key tree from its root seed.
     pub(crate) fn of(seed: Seed) -> Self {
         Self {
-            seeds: BTreeMap::from([(KeyPath::ALL, seed)]),
+            seeds: ChunkedMap::from_iter([(KeyPath::ALL, seed)]),
             erasure_count: BTreeMap::new(),
             hash_key: number(&seed, [b"hash key", &[]]).to_be_bytes(),
             redacted: BTreeMap::new(),
@@ -225,7 +236,7 @@ impl Keys {
 
     /// Returns whether the tenant has any encryption keys. A tenant without keys stores its data unencrypted.
     pub fn any(&self) -> bool {
-        !self.seeds.is_empty()
+        self.seeds.len() > 0
     }
 
     /// Returns the key that encrypts the tenant's commands in the replicated log, or `None` if the tenant has no keys.
@@ -314,20 +325,31 @@ impl Keys {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
+    /// Returns whether the key of a customer's data has been erased. This is much cheaper than deriving the key.
+    pub fn is_customer_erased(&self, number: CustomerNumber) -> bool {
+        self.any() && self.above(KeyPath::customer(number)).is_none()
+    }
+
     /// Returns the position and seed of the stored key tree node whose subtree contains `place`. Returns `None` if
     /// there is no such node, for example after an erasure.
     fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
-        let before = self.seeds.range(..=place).next_back();
-        let nearest = before.into_iter().chain(self.seeds.range(place..).next());
-        let mut nearest = nearest.map(|(place, seed)| (*place, *seed));
-        nearest.find(|(known, _)| known.covers(place))
+        self.seeds_around(place).take(2).find(|(known, _)| known.covers(place))
+    }
+
+    /// Returns the stored seeds in ascending order, starting with the last one before `place`.
+    fn seeds_around(&self, place: KeyPath) -> impl Iterator<Item = (KeyPath, Seed)> {
+        let seeds = self
+            .seeds
+            .last_before(&place)
+            .into_iter()
+            .chain(self.seeds.iter_from(place));
+        seeds.map(|(known, seed)| (*known, **seed))
     }
 
     /// Returns the stored seeds in the subtree of `place`.
     fn inside(&self, place: KeyPath) -> Vec<(KeyPath, Seed)> {
-        let low = KeyPath(place.0 & (place.0 - 1));
-        let high = KeyPath(place.0 | (place.0 - 1));
-        let near = self.seeds.range(low..=high).map(|(known, seed)| (*known, *seed));
+        let (low, high) = place.span().into_inner();
+        let near = self.seeds_around(KeyPath(low)).take_while(|(known, _)| known.0 <= high);
         near.filter(|(known, _)| place.covers(*known)).collect()
     }
 
@@ -341,14 +363,16 @@ impl Keys {
         self.seeds.remove(&above);
         while above != place {
             let [next, (beside, kept)] = below(above, seed, place);
-            self.seeds.insert(beside, kept);
+            self.seeds.put(beside, Arc::new(kept));
             (above, seed) = next;
         }
     }
 
     pub(crate) fn erase_conversation(&mut self, id: ConversationId) {
         self.erase(KeyPath::subtree(id));
-        self.redacted.retain(|(conversation, _), _| *conversation != id);
+        self.redacted
+            .extract_if((id, 0)..=(id, Seq::MAX), |_, _| true)
+            .for_each(drop);
     }
 
     /// Erases a customer's current key. Data that is recorded later uses a new key.
@@ -372,7 +396,7 @@ impl Keys {
         KeyPath::before(rule, before_ms).for_each(|place| self.erase(place));
         for (place, seed) in kept {
             if self.above(place).is_none() {
-                self.seeds.insert(place, seed);
+                self.seeds.put(place, Arc::new(seed));
             }
         }
         let mut redacted = std::mem::take(&mut self.redacted);
@@ -381,11 +405,16 @@ impl Keys {
     }
 }
 
+fn child_seed(parent: &Seed, child: KeyPath) -> Seed {
+    let mut block = child.0.to_be_bytes().into();
+    Aes128Enc::new(parent.into()).encrypt_block(&mut block);
+    block.into()
+}
+
 /// Descends the key tree by one level toward the node `place`. Returns the child whose subtree contains that node,
 /// followed by the other child, each with its seed.
 fn below(above: KeyPath, seed: Seed, place: KeyPath) -> [(KeyPath, Seed); 2] {
-    let ([left, right], [of_left, of_right]) = (above.halves(), halves(Sha256::new().chain_update(seed)));
-    let (left, right) = ((left, of_left), (right, of_right));
+    let [left, right] = above.halves().map(|child| (child, child_seed(&seed, child)));
     match left.0.covers(place) {
         true => [left, right],
         false => [right, left],
@@ -486,6 +515,14 @@ mod tests {
         assert!(BLOCK_SLOTS.contains(&Keys::block_slot_after(REPLACEMENT_SLOTS.end - 1)));
     }
 
+    /// The example from appendix C.1 of FIPS 197.
+    #[test]
+    fn child_seed_is_the_encrypted_position() {
+        let parent = 0x0001_0203_0405_0607_0809_0a0b_0c0d_0e0f_u128.to_be_bytes();
+        let seed = child_seed(&parent, KeyPath(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff));
+        assert_eq!(u128::from_be_bytes(seed), 0x69c4_e0d8_6a7b_0430_d8cd_b780_70b4_c55a);
+    }
+
     #[test]
     fn hashes_depend_on_the_tenant_key() {
         let (ours, theirs) = (Keys::of([1; 16]), Keys::of([2; 16]));
@@ -522,7 +559,7 @@ mod tests {
                 prop_assert!(keys.key(leaf).is_none());
                 let (mut place, mut seed) = (KeyPath::ALL, [9; 16]);
                 while place != leaf {
-                    prop_assert!(keys.seeds.values().all(|kept| *kept != seed));
+                    prop_assert!(keys.seeds.iter().all(|(_, kept)| **kept != seed));
                     (place, seed) = below(place, seed, leaf)[0];
                 }
             }

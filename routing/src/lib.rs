@@ -62,6 +62,7 @@
 pub mod archive;
 pub mod audit;
 pub mod channels;
+mod chunked_map;
 pub mod command;
 pub mod contacts;
 pub mod decimal;

@@ -171,11 +171,11 @@ fn optimized_test(name: &str, target: &str, filter: &str) -> Check {
     cargo_test(name, &target, filter).load(Load::Background)
 }
 
-/// Returns the check that runs the search conformance tests against OpenSearch.
+/// Returns the check that runs the search conformance tests and a cluster against OpenSearch.
 fn opensearch() -> Check {
-    let test = "cargo test --package kaiwa-search --lib";
+    let test = "cargo test --package kaiwa-search --package kaiwa --lib --test node";
     let run = Step::new(&format!(
-        "python3 chaos-tests/counterparts/opensearch.py {test} -- --ignored"
+        "python3 chaos-tests/counterparts/opensearch.py {test} -- --ignored conformance shared_index"
     ));
     Check::new("opensearch", [run])
         .after(Step::new(&format!("{test} --no-run")))

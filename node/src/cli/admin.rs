@@ -61,7 +61,7 @@ impl fmt::Debug for KeyArg {
 #[serde(default)]
 pub(crate) struct ApiError {
     pub(super) status: u16,
-    code: String,
+    pub(super) code: String,
     detail: String,
     errors: Vec<FieldError>,
     /// The delay from the `Retry-After` header, if the response had one.

@@ -8,7 +8,7 @@ mod syncing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read, Seek};
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use reqwest::Method;
 use routing::command::FORMAT;
 use routing::ids::TenantId;
 
-use self::objects::{BackupObjects, TenantObject};
+use self::objects::{BackupObjects, DamagedCopy, TenantObject};
 use self::progress::Progress;
 use self::store::{BackupFile, PendingFile, Store};
 use self::syncing::SyncingFile;
@@ -77,6 +77,8 @@ pub(super) enum BackupCommand {
         location: String,
         #[command(flatten)]
         key: SecretArg,
+        #[command(flatten)]
+        damaged: DamagedArg,
     },
     /// Delete the files before the last full backup, and the archive objects that no remaining file needs.
     ///
@@ -87,7 +89,38 @@ pub(super) enum BackupCommand {
         location: String,
         #[command(flatten)]
         key: SecretArg,
+        #[command(flatten)]
+        damaged: DamagedArg,
     },
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct DamagedArg {
+    /// Continue without the archive objects that are damaged or missing in the backup, and print their names
+    #[arg(long)]
+    skip_damaged: bool,
+}
+
+impl DamagedArg {
+    /// Returns the content of an object, or `None` if it is skipped.
+    async fn read(self, copies: &BackupObjects, object: &TenantObject) -> anyhow::Result<Option<Vec<u8>>> {
+        match copies.get(object).await {
+            Err(error) if error.is::<DamagedCopy>() => {
+                ensure!(
+                    self.skip_damaged,
+                    "{error:#}. To continue without this object, add --skip-damaged"
+                );
+                warn(&format!("skipped an archive object: {error}"));
+                Ok(None)
+            }
+            content => content.map(Some),
+        }
+    }
+}
+
+fn warn(message: &str) {
+    // A closed standard error must not stop the command.
+    let _ = writeln!(io::stderr(), "warning: {message}");
 }
 
 #[derive(Clone, Args)]
@@ -144,6 +177,8 @@ pub(super) struct RestoreArgs {
     tenant: Option<String>,
     #[command(flatten)]
     key: SecretArg,
+    #[command(flatten)]
+    damaged: DamagedArg,
 }
 
 pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
@@ -164,17 +199,17 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
             block_on(create(&location, full, &key, &admins))?
         }
-        BackupCommand::Prune { location, key } => block_on(prune(&location, &key))?,
-        BackupCommand::Verify { location, key } => block_on(verify_all(&location, &key))?,
+        BackupCommand::Prune { location, key, damaged } => block_on(prune(&location, &key, damaged))?,
+        BackupCommand::Verify { location, key, damaged } => block_on(verify_all(&location, &key, damaged))?,
     }
 }
 
-async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
+async fn verify_all(location: &str, key: &SecretArg, damaged: DamagedArg) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     for (shard, files) in some_files(&store, location).await? {
         let chain = verified_chain(&store, &files, secret).await?;
         if let Some((BackupInfo { index, at_ms, .. }, newest)) = chain.last() {
-            verify_objects(&store, secret, shard, &listed_objects(shard, newest, secret)?).await?;
+            verify_objects(&store, secret, shard, &listed_objects(shard, newest, secret)?, damaged).await?;
             let (older, needed) = files.split_at(files.len() - chain.len());
             let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
             let (count, kibibytes, at) = (counted(needed.len(), "file"), bytes.div_ceil(1 << 10), when(*at_ms));
@@ -216,43 +251,57 @@ async fn verify_objects(
     secret: Option<&str>,
     shard: ShardId,
     needed: &[TenantObject],
+    damaged: DamagedArg,
 ) -> anyhow::Result<()> {
     if !needed.is_empty() {
         let copies = &BackupObjects::open(store, secret)?;
-        let verify = |object| async move { copies.get(object).await.map(drop) };
-        objects::for_each(&format!("shard {shard}: verifying"), needed, verify).await?;
-        print_line(&format!("shard {shard}: verified {}", summary(needed)));
+        let verify = |object| async move { damaged.read(copies, object).await.map(|content| content.is_some()) };
+        let verified = objects::for_each(&format!("shard {shard}: verifying"), needed, verify).await?;
+        print_line(&format!("shard {shard}: verified {}", summary(&verified)));
     }
     Ok(())
 }
 
 /// Copies those of `needed` that the location lacks. The copies remain after a failure, so the next backup resumes.
+/// Returns the number of objects of which the cluster has no intact copy.
 async fn copy_objects(
     store: &Store,
     secret: Option<&str>,
     (shard, admin): (ShardId, &Admin),
     needed: Vec<TenantObject>,
-) -> Result<(), CliError> {
+) -> Result<usize, CliError> {
     if needed.is_empty() {
-        return Ok(());
+        return Ok(0);
     }
     let copies = &BackupObjects::open(store, secret)?;
     let missing = copies.missing(needed).await?;
     let copy = |object| copy_object(admin, copies, object);
-    objects::for_each(&format!("shard {shard}: copying"), &missing, copy).await?;
-    print_line(&format!("shard {shard}: copied {}", summary(&missing)));
-    Ok(())
+    let copied = objects::for_each(&format!("shard {shard}: copying"), &missing, copy).await?;
+    print_line(&format!("shard {shard}: copied {}", summary(&copied)));
+    Ok(missing.len() - copied.len())
 }
 
-async fn copy_object(admin: &Admin, copies: &BackupObjects, object: &TenantObject) -> Result<(), CliError> {
+/// Returns `false` if the cluster has no intact copy of the object.
+async fn copy_object(admin: &Admin, copies: &BackupObjects, object: &TenantObject) -> Result<bool, CliError> {
     let (tenant, entry) = object;
     let (id, bytes, sha256) = (entry.id, entry.bytes, objects::hex(&entry.sha256));
     let path = format!("/v1/admin/cluster/backup-object?tenant={tenant}&object={id}&bytes={bytes}&sha256={sha256}");
-    let content = admin.download(&path, Vec::new()).await?;
-    Ok(copies.put(object, content).await?)
+    match admin.download(&path, Vec::new()).await {
+        // One lost object must not leave all later conversations without a backup.
+        Err(CliError::Refused(error)) if error.code == "archive_corrupt" => {
+            warn(&format!(
+                "the cluster has no intact copy of archive object {tenant}/{id}"
+            ));
+            Ok(false)
+        }
+        content => {
+            copies.put(object, content?).await?;
+            Ok(true)
+        }
+    }
 }
 
-async fn prune(location: &str, key: &SecretArg) -> Result<(), CliError> {
+async fn prune(location: &str, key: &SecretArg, damaged: DamagedArg) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     let (mut older, mut needed) = (Vec::new(), BTreeMap::new());
     // Nothing is deleted unless all that remains is intact.
@@ -264,7 +313,7 @@ async fn prune(location: &str, key: &SecretArg) -> Result<(), CliError> {
             listed = listed_objects(shard, file, secret)?;
             needed.extend(listed.iter().map(|object| (object.1.id, object.clone())));
         }
-        verify_objects(&store, secret, shard, &listed).await?;
+        verify_objects(&store, secret, shard, &listed, damaged).await?;
     }
     for file in &older {
         store.delete(file).await?;
@@ -448,10 +497,8 @@ async fn check_location(
 async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     if secret.is_none() {
-        // A closed standard error must not prevent the backup.
-        let _ = io::Write::write_all(
-            &mut io::stderr(),
-            b"warning: this backup is not encrypted, so anyone who can read it can read all conversations; set KAIWA_BACKUP_KEY to encrypt it\n",
+        warn(
+            "this backup is not encrypted, so anyone who can read it can read all conversations; set KAIWA_BACKUP_KEY to encrypt it",
         );
     }
     let files = store.files().await?;
@@ -466,6 +513,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
     // If no existing file is readable, only the indexes can reveal another cluster, so all are compared before any file is added.
     let is_owner_unknown = owners.is_empty() && !files.is_empty();
     let mut pending: Vec<(PendingFile, BackupFile, u64)> = Vec::new();
+    let mut lost_objects = 0;
     for (shard, admin) in holders {
         let newest = files.get(&shard).and_then(|files| files.last());
         let after = newest.filter(|_| !full).map_or(0, |file| file.index);
@@ -514,7 +562,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         }
         // The objects come first, so that no backup file exists without them.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
-        copy_objects(&store, secret, (shard, admin), listed_objects(shard, &again, secret)?).await?;
+        lost_objects += copy_objects(&store, secret, (shard, admin), listed_objects(shard, &again, secret)?).await?;
         // The shard has not changed, so the existing file already covers it.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
             fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
@@ -526,7 +574,14 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
             commit_all(&store, std::mem::take(&mut pending)).await?;
         }
     }
-    commit_all(&store, pending).await
+    commit_all(&store, pending).await?;
+    if lost_objects > 0 {
+        return Err(CliError::Failed(anyhow!(
+            "the backup was written, but lacks {}: see `kaiwa archive status`. Restoring it requires --skip-damaged",
+            counted(lost_objects, "archive object")
+        )));
+    }
+    Ok(())
 }
 
 /// Moves newly downloaded backup files into `store` and prints a summary of each. Each tuple holds the temporary file,
@@ -560,7 +615,13 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let (streams, mut needed) = block_on(streams(&args.location, secret))??;
     needed.retain(|(owner, _)| tenant.is_none_or(|tenant| *owner == tenant));
     let made = restore_with(&config.to_cluster_config(), &nodes, streams, Some(part), |cluster| {
-        let restored = block_on(restore_objects(&args.location, secret, (&config, cluster), &needed));
+        let restored = block_on(restore_objects(
+            &args.location,
+            secret,
+            (&config, cluster),
+            &needed,
+            args.damaged,
+        ));
         let restored = restored.map_err(|error| io::Error::other(error.to_string()))?;
         restored.map_err(|error| io::Error::other(format!("{error:#}")))
     });
@@ -585,24 +646,34 @@ async fn restore_objects(
     secret: Option<&str>,
     (config, cluster): (&NodeConfig, ClusterId),
     needed: &[TenantObject],
+    damaged: DamagedArg,
 ) -> anyhow::Result<()> {
     if needed.is_empty() {
         return Ok(());
     }
     let copies = &BackupObjects::open(&Store::at(location)?, secret)?;
     let target = &archive::Store::open(&config.archive, &config.node.data_dir)?.for_cluster(cluster.0);
-    let restore = |object| restore_object(copies, target, object);
-    objects::for_each("restoring the archive", needed, restore).await?;
-    print_line(&format!("restored {}", summary(needed)));
+    let restore = |object| restore_object(copies, target, object, damaged);
+    let restored = objects::for_each("restoring the archive", needed, restore).await?;
+    print_line(&format!("restored {}", summary(&restored)));
     Ok(())
 }
 
-async fn restore_object(copies: &BackupObjects, target: &archive::Store, object: &TenantObject) -> anyhow::Result<()> {
+/// Returns `false` if the object is skipped.
+async fn restore_object(
+    copies: &BackupObjects,
+    target: &archive::Store,
+    object: &TenantObject,
+    damaged: DamagedArg,
+) -> anyhow::Result<bool> {
     let (tenant, entry) = object;
     if !target.exists(*tenant, entry).await? {
-        target.put(*tenant, entry.id, copies.get(object).await?.into()).await?;
+        let Some(content) = damaged.read(copies, object).await? else {
+            return Ok(false);
+        };
+        target.put(*tenant, entry.id, content.into()).await?;
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Looks up a tenant by name or ID in the backup's cluster metadata.

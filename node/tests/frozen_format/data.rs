@@ -86,6 +86,7 @@ fn add_row_values(all: &mut Description) {
     all.visit::<Entry>();
     all.visit::<FeedItem>();
     all.visit::<tables::FeedData>();
+    all.visit::<tables::ContactVisibility>();
     all.visit::<routing::repeats::Mark>();
     all.visit::<Feedback>();
     all.visit::<FeedbackScore>();
@@ -155,6 +156,10 @@ fn add_row_keys(all: &mut Description) {
             ),
         ),
         (tables::DERIVED, tables::child_key(TENANT, conversation, 3)),
+        (
+            tables::CONTACT_VISIBILITY,
+            tables::conversation_key(TENANT, conversation),
+        ),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);

@@ -1,7 +1,7 @@
 //! Describes what a key tree has lost, so that derived data can follow retention, which has no feed item.
 
 use super::{KeyPath, Keys, MILLIS, MILLIS_BITS, RuleNumber};
-use crate::ids::Millis;
+use crate::ids::{ConversationId, Millis};
 
 /// The depth of the subtree that holds the conversations of one retention rule.
 const RULE_DEPTH: u32 = 1 + RuleNumber::BITS;
@@ -19,18 +19,56 @@ pub struct Expiry {
     pub kept_ms: Vec<Millis>,
 }
 
+/// How many keys in a range of conversation IDs are erased.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErasedKeys {
+    /// No key is erased.
+    None,
+    /// This many are erased, including the keys of unused IDs. Every erasure in the range increases the number.
+    Some(u128),
+    /// Every key is erased.
+    All,
+}
+
 impl Keys {
+    /// Returns how many keys of the conversations from `first` to `last` are erased. Both must have the same retention
+    /// rule. The time is proportional to the number of erasures in the range, not to the number of conversations.
+    pub fn erased_between(&self, first: ConversationId, last: ConversationId) -> ErasedKeys {
+        let (low, high) = (
+            *KeyPath::subtree(first).span().start(),
+            *KeyPath::subtree(last).span().end(),
+        );
+        // The leaves have the odd positions.
+        let leaves = |from: u128, to: u128| (to + 1).saturating_sub(from) / 2;
+        let spans = self
+            .seeds_around(KeyPath(low))
+            .map(|(place, _)| place.span().into_inner());
+        let remaining: u128 = spans
+            .take_while(|(start, _)| *start <= high)
+            .map(|(start, end)| leaves(start.max(low), end.min(high)))
+            .sum();
+        match leaves(low, high) - remaining {
+            erased if erased == 0 || !self.any() => ErasedKeys::None,
+            _ if remaining == 0 => ErasedKeys::All,
+            erased => ErasedKeys::Some(erased),
+        }
+    }
+
     /// Returns whether any key has been erased.
     pub fn has_erasures(&self) -> bool {
-        self.any() && !self.seeds.contains_key(&KeyPath::ALL)
+        self.any() && !self.seeds.contains(&KeyPath::ALL)
     }
 
     /// Returns how far each retention rule has erased its conversations.
     pub fn expiries(&self) -> Vec<Expiry> {
         let (mut all, mut kept_ms, mut finished) = (Vec::new(), Vec::new(), None);
-        let of_conversations = self.seeds.keys().take_while(|place| place.0 >> 127 == 0);
+        let of_conversations = self
+            .seeds
+            .iter()
+            .map(|(place, _)| place)
+            .take_while(|place| place.0 >> 127 == 0);
         for place in of_conversations.filter(|place| place.bits() > RULE_DEPTH) {
-            let start = place.0 & (place.0 - 1);
+            let start = *place.span().start();
             let rule = RuleNumber((start >> (128 - RULE_DEPTH)) as u32);
             let at_ms = (start >> (128 - MILLISECOND_DEPTH)) as Millis & MILLIS;
             if finished == Some(rule) {
@@ -59,7 +97,33 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ConversationId, CustomerId};
+    use crate::ids::CustomerId;
+
+    #[test]
+    fn erased_keys_are_counted_within_the_range_and_rule() {
+        let rule = RuleNumber::named("short");
+        let started = |at_ms: u128| rule.tag_id(ConversationId(at_ms << 80 | 0x7abc << 64));
+        let erased = |keys: &Keys| keys.erased_between(started(1_000), started(2_000));
+        assert_eq!(erased(&Keys::default()), ErasedKeys::None);
+        let mut keys = Keys::of([1; 16]);
+        assert_eq!(erased(&keys), ErasedKeys::None);
+        keys.purge_before(rule, 1_000, &[]);
+        keys.purge_before(RuleNumber::default(), 9_000, &[]);
+        keys.erase_conversation(started(2_001));
+        assert_eq!(erased(&keys), ErasedKeys::None);
+
+        for (count, at_ms) in [(1, 1_000), (2, 1_500), (3, 2_000)] {
+            keys.erase_conversation(started(at_ms));
+            assert_eq!(erased(&keys), ErasedKeys::Some(count << 15));
+        }
+        keys.redact(started(1_234), 1, 1 << 14);
+        assert_eq!(erased(&keys), ErasedKeys::Some((3 << 15) + 1));
+
+        keys.purge_before(rule, 3_000, &[started(1_234)]);
+        assert!(matches!(erased(&keys), ErasedKeys::Some(_)), "one conversation is held");
+        keys.purge_before(rule, 3_000, &[]);
+        assert_eq!(erased(&keys), ErasedKeys::All);
+    }
 
     #[test]
     fn expiries_have_the_cutoff_and_the_kept_conversations() {

@@ -29,10 +29,10 @@ pub(crate) use waits::PackedWaits;
 
 use super::draft::{Changes, Draft};
 use super::rows::agent::Agent;
-use super::rows::chunked_map::ChunkedMap;
 use super::rows::conversation::{Conversation, Stage};
 use super::rows::queue::Queue;
 use super::rows::tenant::{CalendarRow, TenantRows};
+use crate::chunked_map::ChunkedMap;
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis, QueueId};

@@ -1,7 +1,6 @@
 //! The data that the state holds: rows, their indexes, and the containers that store them.
 
 pub(super) mod agent;
-pub(super) mod chunked_map;
 pub(super) mod conversation;
 pub(super) mod index;
 pub(super) mod interned;

@@ -18,12 +18,12 @@ use xxhash_rust::xxh3::Xxh3;
 use super::idempotency::{Unpacked, Window, WindowKey};
 use super::report::Report;
 use super::rows::agent::Agent;
-use super::rows::chunked_map::ChunkedMap;
 use super::rows::queue::Queue;
 use super::rows::tenant::TenantRows;
 use super::rows::tombstones::Tombstones;
 use crate::archive::{ArchiveObject, Catalog};
 use crate::audit::AuditChain;
+use crate::chunked_map::ChunkedMap;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
 use crate::files::Upload;
@@ -451,7 +451,10 @@ impl FrameReader<'_> {
     }
 
     /// Reads a map of `count` entries, each in its own frame.
-    fn frame_map<K: DeserializeOwned + Ord, V: DeserializeOwned>(&mut self, count: u64) -> io::Result<BTreeMap<K, V>> {
+    fn frame_map<K: DeserializeOwned, V: DeserializeOwned, M: FromIterator<(K, V)>>(
+        &mut self,
+        count: u64,
+    ) -> io::Result<M> {
         (0..count).map(|_| self.frame::<(K, V)>()).collect()
     }
 

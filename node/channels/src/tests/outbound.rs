@@ -255,6 +255,33 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
 }
 
 #[tokio::test]
+async fn a_late_failure_receipt_reaches_an_archived_conversation() {
+    // After a month, only the archive knows the provider's message ID.
+    for days in [0, 30] {
+        let rig = crate::tests::rig().await;
+        add_gateway(&rig, "sms").await;
+        let id = id_of(start(&rig, "sms", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
+        let sent = SentMessage::Entry {
+            conversation: id.parse().unwrap(),
+            seq: 1,
+        };
+        let status = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
+        rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status });
+        rig.post(&format!("/v1/conversations/{id}/close"), &supervisor(), json!({}))
+            .await
+            .ok();
+        rig.node
+            .began_ms
+            .fetch_add(days * 86_400_000, std::sync::atomic::Ordering::Relaxed);
+        assert_eq!(rig.archive_now().await.len(), 1);
+
+        gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;
+        let failure = json!({"kind": "undelivered", "of": 1, "why": "blocked"});
+        assert_eq!(contents(&rig, &id).await.last(), Some(&failure), "after {days} days");
+    }
+}
+
+#[tokio::test]
 async fn an_agent_cannot_give_a_number_to_an_account_by_writing_to_it() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;

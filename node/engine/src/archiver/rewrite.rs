@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use ::archive::Container;
-use routing::archive::{ArchiveObject, Catalog, ObjectKind};
+use routing::archive::{ArchiveObject, Catalog, ObjectId, ObjectKind};
 use routing::ids::{ConversationId, Millis};
-use routing::keys::BLOCK_SLOTS;
+use routing::keys::{BLOCK_SLOTS, ErasedKeys};
 use runtime::error::EngineError;
 use runtime::metrics;
 
@@ -25,7 +25,7 @@ const SMALL_SEGMENTS_MAX: usize = 8;
 const MERGED_MAX: usize = 64;
 /// The time without a new segment after which a partition is expected to grow no further.
 const SETTLED_AFTER_MS: Millis = 86_400_000;
-/// The number of failures after which a pass ends, because the archive is probably unavailable.
+/// The number of failures after which a pass ends, because the archive is probably unavailable. Damage does not count.
 const FAILURES_MAX: usize = 8;
 
 /// Returns the segments to merge next, if there are any.
@@ -55,15 +55,30 @@ pub(super) fn next_merge(
     })
 }
 
+/// The segments that held no erased conversation when they were last examined, with the erased keys in their range then.
+pub(super) type CleanSegments = BTreeMap<ObjectId, ErasedKeys>;
+
+/// A segment that may hold erased data.
+struct Candidate {
+    object: ArchiveObject,
+    erased: ErasedKeys,
+    /// The redacted conversations that it may hold in an earlier version.
+    redacted: Vec<ConversationId>,
+}
+
 /// Removes or rewrites the segments that hold erased conversations or redacted text.
 ///
-/// Unless `is_thorough`, it looks only at segments whose first and last conversations are both erased. That finds the
-/// expired ones without reading the archive.
-pub(super) async fn purge(engine: &Engine, tenant: &LocalTenant, is_thorough: bool) -> Result<(), EngineError> {
+/// Unless `is_thorough`, it looks only at segments whose first and last conversations are both erased. Either way, it reads
+/// only the segments in whose range a key was erased since they entered `clean`.
+pub(super) async fn purge(
+    engine: &Engine,
+    tenant: &LocalTenant,
+    is_thorough: bool,
+    clean: &mut CleanSegments,
+) -> Result<(), EngineError> {
     let (rows, place) = (engine.shards().rows(), (tenant.shard, tenant.id));
     let select = move |replica: &Replica<'_>| {
         let catalog = replica.catalog()?;
-        // The redacted conversations that each segment may hold in an earlier version.
         let mut redacted: BTreeMap<_, Vec<ConversationId>> = BTreeMap::new();
         if is_thorough {
             each_page(rows.as_ref(), place, REPLACEMENTS, |page| {
@@ -76,34 +91,50 @@ pub(super) async fn purge(engine: &Engine, tenant: &LocalTenant, is_thorough: bo
             })?;
         }
         let is_erased = |id| replica.keys().is_erased(id);
-        let candidates = catalog.iter().filter(|object| match object.kind {
-            ObjectKind::Conversations { first, last, .. } => is_thorough || (is_erased(first) && is_erased(last)),
-            ObjectKind::Reports { .. } | ObjectKind::Presence { .. } => false,
+        let candidates = catalog.iter().filter_map(|object| match object.kind {
+            ObjectKind::Conversations { first, last, .. } if is_thorough || (is_erased(first) && is_erased(last)) => {
+                Some(Candidate {
+                    object: object.clone(),
+                    erased: replica.keys().erased_between(first, last),
+                    redacted: redacted.remove(&object.id).unwrap_or_default(),
+                })
+            }
+            _ => None,
         });
-        let candidates = candidates.map(|object| (object.clone(), redacted.remove(&object.id).unwrap_or_default()));
         Ok(candidates.collect::<Vec<_>>())
     };
-    let mut failures = Vec::new();
-    for (object, redacted) in engine.read_local(tenant.id, select).await? {
-        // One damaged segment must not keep erased data in all the others.
-        if let Err(error) = purge_segment(engine, tenant, object, redacted).await {
-            failures.push(error);
+    clean.retain(|id, _| tenant.catalog.get(*id).is_some());
+    let (mut failures, mut damage) = (Vec::new(), None);
+    for candidate in engine.read_local(tenant.id, select).await? {
+        let (id, erased) = (candidate.object.id, candidate.erased);
+        if candidate.redacted.is_empty() && erased == *clean.get(&id).unwrap_or(&ErasedKeys::None) {
+            continue;
+        }
+        match purge_segment(engine, tenant, candidate).await {
+            Ok(()) => _ = clean.insert(id, erased),
+            // Damaged segments must not keep erased data in all the others.
+            Err(error @ EngineError::ArchiveCorrupt(_)) => damage = Some(error),
+            Err(error) => failures.push(error),
         }
         if failures.len() == FAILURES_MAX {
             break;
         }
     }
-    failures.pop().map_or(Ok(()), Err)
+    failures.pop().or(damage).map_or(Ok(()), Err)
 }
 
-async fn purge_segment(
-    engine: &Engine,
-    tenant: &LocalTenant,
-    object: ArchiveObject,
-    redacted: Vec<ConversationId>,
-) -> Result<(), EngineError> {
+async fn purge_segment(engine: &Engine, tenant: &LocalTenant, candidate: Candidate) -> Result<(), EngineError> {
+    let Candidate {
+        object,
+        erased,
+        redacted,
+    } = candidate;
     let examined = object.clone();
     let examine = move |replica: &Replica<'_>| {
+        // This also expires a segment that is damaged or lost.
+        if erased == ErasedKeys::All {
+            return Ok((true, true));
+        }
         let footer = replica.archive_footer(&examined)?;
         let ids = footer.keys().iter().copied().map(ConversationId);
         let erased = ids.filter(|id| replica.keys().is_erased(*id)).count();
@@ -181,7 +212,6 @@ pub(super) async fn rewrite(
 
 #[cfg(test)]
 mod tests {
-    use routing::archive::ObjectId;
     use routing::keys::RuleNumber;
 
     use super::*;

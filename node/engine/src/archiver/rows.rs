@@ -9,9 +9,9 @@ use cluster::state_machine::ShardId;
 use cluster::storage::{Eviction, RowStore};
 use routing::archive::Catalog;
 use routing::ids::{ConversationId, TenantId};
-use routing::keys::{KeyPath, Keys};
+use routing::keys::Keys;
 use runtime::error::EngineError;
-use runtime::metrics;
+use runtime::{Pacer, metrics};
 
 use super::survey::{PAGE_ROWS, covering, each_page, end_of, internal, is_in_memory, number_at};
 use super::{RETRY_DELAY, Settings, TICK, report_failure};
@@ -20,8 +20,8 @@ use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
 use crate::store::tables::{
-    CLOSED, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS, conversation_key, customer_number, mark_id,
-    visit_key,
+    CLOSED, CONTACT_VISIBILITY, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS, conversation_key,
+    customer_number, mark_id, visit_key,
 };
 
 /// The tables that a segment replaces. [`CLOSED`] is last, because its rows lead the next run to the others.
@@ -175,9 +175,12 @@ impl RowRemoval<'_> {
     /// contact rows. Returns `false` if a backup interrupted it.
     fn references(&self) -> Result<bool, EngineError> {
         let (keys, window_ms) = self.replica.with_tenant(|of| (of.keys().clone(), of.fcr_window_ms()))?;
-        let is_copy_erased =
-            |key: &[u8]| Ok(number_at(key, 32).is_some_and(|copy| keys.is_erased(ConversationId(copy))));
-        Ok(self.sweep(DERIVED, is_copy_erased)?
+        if !keys.has_erasures() {
+            return Ok(true);
+        }
+        let is_erased = |key: &[u8], at| Ok(number_at(key, at).is_some_and(|id| keys.is_erased(ConversationId(id))));
+        Ok(self.sweep(DERIVED, |key| is_erased(key, 32))?
+            && self.sweep(CONTACT_VISIBILITY, |key| is_erased(key, 16))?
             && self.sweep(MARKS, |key| Ok(is_mark_unused(&keys, key, window_ms)))?
             && self.sweep(CUSTOMERS, |key| self.is_contact_row_erased(&keys, key))?)
     }
@@ -186,7 +189,7 @@ impl RowRemoval<'_> {
         let Some(customer) = customer_number(key) else {
             return Ok(false);
         };
-        if keys.any() && keys.key(KeyPath::customer(customer)).is_none() {
+        if keys.is_customer_erased(customer) {
             return Ok(true);
         }
         let visited = number_at(key, 33).map(|inverted| ConversationId(!inverted));
@@ -202,8 +205,9 @@ impl RowRemoval<'_> {
     /// Removes the tenant's rows in `table` whose keys `is_unused` accepts.
     fn sweep(&self, table: u8, is_unused: impl Fn(&[u8]) -> Result<bool, EngineError>) -> Result<bool, EngineError> {
         let mut from = self.tenant.0.to_be_bytes().to_vec();
-        let until = end_of(&from);
+        let (until, mut pacer) = (end_of(&from), Pacer::default());
         loop {
+            pacer.pace();
             let found = self.rows.versions(self.shard, table, &from, &until, PAGE_ROWS);
             let (found, mut evictions) = (found.map_err(internal)?, Vec::new());
             for row in &found {
@@ -246,6 +250,6 @@ fn is_mark_unused(keys: &Keys, key: &[u8], window_ms: u64) -> bool {
     let customer = number_at(key, 16).map(routing::keys::CustomerNumber);
     customer.and_then(|customer| mark_id(customer, key)).is_some_and(|id| {
         let last_repeat = ConversationId(u128::from(id.at_ms.saturating_add(window_ms)) << 80);
-        keys.is_erased(last_repeat) || (keys.any() && keys.key(KeyPath::customer(id.customer)).is_none())
+        keys.is_erased(last_repeat) || keys.is_customer_erased(id.customer)
     })
 }

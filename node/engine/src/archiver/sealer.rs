@@ -13,7 +13,7 @@ use routing::keys::Keys;
 use runtime::error::EngineError;
 use runtime::metrics;
 
-use super::rewrite::{next_merge, purge, rewrite};
+use super::rewrite::{CleanSegments, next_merge, purge, rewrite};
 use super::segment::{SegmentBuilder, commit, covered_index};
 use super::survey::{covering, each_page, internal, is_in_memory};
 use super::{RETRY_DELAY, Settings, TICK, report_failure};
@@ -32,7 +32,7 @@ const CONCURRENT_SEGMENTS: usize = 3;
 const UNREADABLE_MAX: usize = 8;
 /// The longest interval between searches for unsealed conversations on a shard that changes.
 const SURVEY_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// The delay before a failed rewrite is repeated. A thorough pass reads every footer.
+/// The delay before a failed rewrite is repeated.
 const REWRITE_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// What the worker remembers about a tenant while this node leads it.
@@ -46,6 +46,7 @@ struct Progress {
     expired_with: Weak<Keys>,
     /// The keys at the last thorough search for erased data, and the earliest time for the next.
     purged_with: (Weak<Keys>, Instant),
+    clean: CleanSegments,
     rewrite_after: Instant,
 }
 
@@ -108,6 +109,7 @@ impl Progress {
             unsealed_since_ms: None,
             expired_with: Weak::new(),
             purged_with: (Weak::new(), now + settings.first_pass()),
+            clean: CleanSegments::new(),
             rewrite_after: now,
         }
     }
@@ -224,7 +226,12 @@ impl Progress {
             // The state's keys change before the rows of a redaction reach the store.
             engine.shards().wait_until_applied(tenant.shard, tenant.index).await;
             if is_thorough || !tenant.catalog.is_empty() {
-                purge(engine, tenant, is_thorough).await?;
+                let purged = purge(engine, tenant, is_thorough, &mut self.clean).await;
+                // Damage lasts until an operator repairs it, and small segments must not pile up meanwhile.
+                if matches!(purged, Err(EngineError::ArchiveCorrupt(_))) {
+                    self.merge(engine, tenant, settings).await?;
+                }
+                purged?;
             }
             self.expired_with = tenant.keys.clone();
             if is_thorough {
@@ -232,6 +239,11 @@ impl Progress {
             }
             return Ok(false);
         }
+        self.merge(engine, tenant, settings).await
+    }
+
+    /// Merges some small segments, and returns whether there were any.
+    async fn merge(&mut self, engine: &Engine, tenant: &LocalTenant, settings: Settings) -> Result<bool, EngineError> {
         let (inventory, now_ms) = (engine.archive().inventory(), runtime::clock::now_ms());
         let merged = next_merge(&tenant.catalog, now_ms, |object| {
             !inventory.is_doubtful(tenant.id, object.id)

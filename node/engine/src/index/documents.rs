@@ -12,16 +12,15 @@ use search::{Change, ContactDocument, ConversationDocument};
 use text::phone::written_forms;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::gaps::Gaps;
 use crate::query::Replica;
 use crate::query::customers::Profile;
+use crate::store::tables::ContactVisibility;
 
 /// The name of the document property that holds a conversation's disposition code.
 pub(super) const DISPOSITION: &str = "disposition";
 /// The attributes and contact fields whose words rank higher.
 const TITLE_FIELDS: [&str; 2] = ["name", "subject"];
-/// How many of a contact's latest conversations decide in which queues it is listed. Each may be a read from the
-/// archive.
+/// How many of a contact's latest conversations decide in which queues it is listed.
 const CONTACT_HISTORY_MAX: usize = 20;
 
 /// Returns the searchable text of a transcript entry.
@@ -129,8 +128,7 @@ pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
 
 /// Returns a hash of what a conversation contributes to the document of its contact.
 pub(super) fn contact_hash(view: &ConversationView) -> u64 {
-    let parts = (&view.customer, view.queue, view.entered, &view.features.mentioned);
-    xxh3_64(&codec::encode(&parts))
+    xxh3_64(&codec::encode(&(&view.customer, ContactVisibility::from(view))))
 }
 
 /// Returns a conversation's document. It reads the whole transcript.
@@ -168,9 +166,8 @@ pub(super) fn conversation(
     Ok(document)
 }
 
-/// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it. Its
-/// conversations in `skipped` are not read, so it is not listed in their queues.
-pub(super) fn contact(replica: &Replica<'_>, profile: &Profile, skipped: &Gaps) -> Result<Vec<Change>, EngineError> {
+/// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it.
+pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Change>, EngineError> {
     let customers: Vec<CustomerId> = profile.others.iter().chain([&profile.customer]).cloned().collect();
     let mut document = ContactDocument::new(replica.contact_key(&profile.customer), profile.customer.clone());
     document.aliases.clone_from(&profile.others);
@@ -179,16 +176,15 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile, skipped: &Gaps) 
     for (_, address) in profile.addresses.keys() {
         add_value(&mut document.text, address);
     }
-    let mut history = Vec::new();
+    let (mut queues, mut mentioned) = (BTreeSet::new(), BTreeSet::new());
     for id in replica.latest_conversations(&customers, CONTACT_HISTORY_MAX)? {
-        if !skipped.contains(id) {
-            history.extend(replica.conversation(id)?);
+        if let Some(visibility) = replica.contact_visibility(id)? {
+            queues.extend(visibility.queues);
+            mentioned.extend(visibility.mentioned);
         }
     }
-    let queues = history.iter().flat_map(|view| [view.queue, view.entered]).flatten();
-    document.queues = queues.collect::<BTreeSet<_>>().into_iter().collect();
-    let mentioned = history.iter().flat_map(|view| view.features.mentioned.iter().copied());
-    document.involved = mentioned.collect::<BTreeSet<_>>().into_iter().collect();
+    document.queues = queues.into_iter().collect();
+    document.involved = mentioned.into_iter().collect();
     document.updated_at_ms = profile.changed_at_ms;
     let merged = profile.others.iter();
     let deletions = merged.map(|other| Change::DeleteContact(replica.contact_key(other)));

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use routing::archive::ObjectKind;
-use routing::ids::ConversationId;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
@@ -29,11 +28,6 @@ pub(super) fn unreadable_ids(replica: &Replica<'_>, error: &EngineError) -> Opti
 pub(super) struct Gaps(pub Vec<Range<u128>>);
 
 impl Gaps {
-    pub(super) fn contains(&self, id: ConversationId) -> bool {
-        let id = id.0;
-        self.0.iter().any(|gap| gap.contains(&id))
-    }
-
     /// Adds a range. If there are too many, the two closest become one that also covers the IDs between them.
     pub(super) fn add(&mut self, ids: Range<u128>) {
         self.0.push(ids);
@@ -66,6 +60,6 @@ mod tests {
         let squares = || (10..200_u128).map(|number| number * number);
         squares().for_each(|id| gaps.add(id..id + 1));
         assert_eq!(gaps.0.len(), RANGES_MAX);
-        assert!(squares().all(|id| gaps.contains(ConversationId(id))));
+        assert!(squares().all(|id| gaps.0.iter().any(|gap| gap.contains(&id))));
     }
 }

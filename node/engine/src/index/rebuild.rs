@@ -30,8 +30,6 @@ pub(super) struct Rebuild {
     stage: Stage,
     /// The conversations that were skipped.
     gaps: Gaps,
-    /// The place from which contacts were indexed without their conversations in `gaps`.
-    partial_contacts: Option<Contacts>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +40,7 @@ enum Stage {
     History(History),
     /// All contacts.
     Contacts(Contacts),
-    /// What was skipped. `turn` selects a gap or the contacts, so that one that keeps failing does not block the others.
+    /// What was skipped. `turn` selects a gap, so that one that keeps failing does not block the others.
     Retry { turn: usize },
 }
 
@@ -117,7 +115,6 @@ impl Rebuild {
     pub(super) const START: Self = Self {
         stage: Stage::Open { after: None },
         gaps: Gaps(Vec::new()),
-        partial_contacts: None,
     };
 
     /// Returns an estimate of the progress, which assumes that history is spread evenly over time. Returns `None` if
@@ -138,10 +135,6 @@ impl Rebuild {
 
     pub(super) fn has_skipped_conversations(&self) -> bool {
         !self.gaps.0.is_empty()
-    }
-
-    pub(super) fn has_partial_contacts(&self) -> bool {
-        self.partial_contacts.is_some()
     }
 
     /// Adds up to a page of documents to the batch. After an error, the progress still matches the batch.
@@ -171,19 +164,8 @@ impl Rebuild {
                 }
             }
             Stage::Contacts(contacts) => {
-                if !self.gaps.0.is_empty() {
-                    self.partial_contacts.get_or_insert(*contacts);
-                }
-                match contacts.advance(replica, &self.gaps, batch) {
-                    Ok(true) => self.stage = Stage::Retry { turn: 0 },
-                    Ok(false) => {}
-                    Err(error) => {
-                        let Some(segment) = unreadable_ids(replica, &error) else {
-                            return Err(error);
-                        };
-                        self.gaps.add(segment);
-                        return Ok(Advance::Skipped(error));
-                    }
+                if contacts.advance(replica, batch)? {
+                    self.stage = Stage::Retry { turn: 0 };
                 }
             }
             Stage::History(history) => match history.advance(replica, &mut self.gaps, batch)? {
@@ -191,19 +173,12 @@ impl Rebuild {
                 other => return Ok(other),
             },
             Stage::Retry { turn } => {
-                let count = self.gaps.0.len() + usize::from(self.partial_contacts.is_some());
-                let Some(at) = turn.checked_rem(count) else {
+                let Some(at) = turn.checked_rem(self.gaps.0.len()) else {
                     return Ok(Advance::Done);
                 };
                 *turn = at + 1;
-                if let Some(gap) = self.gaps.0.get_mut(at) {
-                    add_stored(replica, gap, batch)?;
-                    self.gaps.0.retain(|gap| !gap.is_empty());
-                } else if let Some(contacts) = &mut self.partial_contacts
-                    && contacts.advance(replica, &Gaps::default(), batch)?
-                {
-                    self.partial_contacts = None;
-                }
+                add_stored(replica, &mut self.gaps.0[at], batch)?;
+                self.gaps.0.retain(|gap| !gap.is_empty());
                 *turn = at;
             }
         }
@@ -214,11 +189,11 @@ impl Rebuild {
 impl Contacts {
     const START: Self = Self { after: None };
 
-    /// Adds up to a page of contacts, without their conversations in `skipped`. Returns whether none was left.
-    fn advance(&mut self, replica: &Replica<'_>, skipped: &Gaps, batch: &mut Batch) -> Result<bool, EngineError> {
+    /// Adds up to a page of contacts. Returns whether none was left.
+    fn advance(&mut self, replica: &Replica<'_>, batch: &mut Batch) -> Result<bool, EngineError> {
         let page = replica.contacts_after(self.after.map(CustomerNumber), CONTACT_PAGE)?;
         for (number, profile) in &page {
-            for change in documents::contact(replica, profile, skipped)? {
+            for change in documents::contact(replica, profile)? {
                 batch.push(change);
             }
             self.after = Some(number.0);

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::documents;
-use super::gaps::Gaps;
 use super::pending::{Coverage, Difference, Pending};
 use super::rebuild::{Advance, Rebuild};
 use super::retention::Retention;
@@ -99,8 +98,7 @@ pub(super) struct Tracker {
     erased_contacts: Vec<CustomerNumber>,
     retention: Retention,
     rebuild: Option<Rebuild>,
-    /// When the contacts, the rebuild and retention are tried again after an error.
-    contacts_retry_at: Option<Instant>,
+    /// When the rebuild and retention are tried again after an error.
     rebuild_retry_at: Option<Instant>,
     retention_retry_at: Option<Instant>,
     error: Option<String>,
@@ -119,7 +117,6 @@ impl Tracker {
             erased_contacts: Vec::new(),
             retention: Retention::default(),
             rebuild,
-            contacts_retry_at: None,
             rebuild_retry_at: None,
             retention_retry_at: None,
             error: None,
@@ -208,8 +205,7 @@ impl Tracker {
         let rebuild = self.rebuild.as_ref();
         let lacks_conversations = rebuild.is_some_and(Rebuild::has_skipped_conversations)
             || pending.conversations.values().any(|dirty| dirty.retry_at.is_some());
-        let lacks_contacts = rebuild.is_some_and(Rebuild::has_partial_contacts)
-            || pending.contacts.values().any(|dirty| dirty.retry_at.is_some());
+        let lacks_contacts = pending.contacts.values().any(|dirty| dirty.retry_at.is_some());
         if !lacks_conversations && !lacks_contacts && self.rebuild_retry_at.or(self.retention_retry_at).is_none() {
             self.error = None;
         }
@@ -337,34 +333,21 @@ impl Tracker {
     }
 
     fn add_contacts(&mut self, replica: &Replica<'_>, now: Instant, batch: &mut Batch) {
-        if self.contacts_retry_at.is_none_or(|at| now >= at) {
-            self.contacts_retry_at = None;
-            for customer in self.pending.due_contacts(now) {
-                match contact_changes(replica, &customer) {
-                    Ok(changes) => {
-                        self.pending.contacts.remove(&customer);
-                        changes.into_iter().for_each(|change| batch.push(change));
-                    }
-                    Err(error) => {
-                        let retry_at = self.failed(&error);
-                        if let Some(dirty) = self.pending.contacts.get_mut(&customer) {
-                            dirty.retry_at = Some(retry_at + RETRY_DELAY);
-                        }
-                        // The others would probably fail too, each after a timeout. This one is retried after them.
-                        if !is_corrupt(&error) {
-                            self.contacts_retry_at = Some(retry_at);
-                            break;
-                        }
-                    }
+        for customer in self.pending.due_contacts(now) {
+            match contact_changes(replica, &customer) {
+                Ok(changes) => {
+                    self.pending.contacts.remove(&customer);
+                    changes.into_iter().for_each(|change| batch.push(change));
                 }
-                if batch.is_full() {
-                    break;
+                Err(error) => {
+                    let retry_at = self.failed(&error);
+                    if let Some(dirty) = self.pending.contacts.get_mut(&customer) {
+                        dirty.retry_at = Some(retry_at);
+                    }
                 }
             }
-        }
-        if let Some(retry_at) = self.contacts_retry_at {
-            for dirty in self.pending.contacts.values_mut() {
-                dirty.retry_at.get_or_insert(retry_at);
+            if batch.is_full() {
+                return;
             }
         }
     }
@@ -402,7 +385,7 @@ fn is_corrupt(error: &EngineError) -> bool {
 
 fn contact_changes(replica: &Replica<'_>, customer: &CustomerId) -> Result<Vec<Change>, EngineError> {
     match replica.query(query::Contact(customer.clone()))? {
-        Some(profile) => documents::contact(replica, &profile, &Gaps::default()),
+        Some(profile) => documents::contact(replica, &profile),
         None => Ok(Vec::new()),
     }
 }

@@ -1,42 +1,61 @@
 //! Queries for the contacts that a caller sees who works with only some of the queues.
 
-use routing::event::ConversationView;
-use routing::ids::CustomerId;
+use routing::ids::{ConversationId, CustomerId};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use super::contacts::ContactHistory;
 use super::customers::Profile;
-use super::page::is_full;
 use super::replica::{Replica, internal};
 use super::search::SearchScope;
+use crate::store::tables::{CONTACT_VISIBILITY, ContactVisibility, conversation_key, read_plain};
 
 /// The number of conversations that are read at a time.
 const BATCH: usize = 32;
+
+impl Replica<'_> {
+    /// Returns to whom a conversation makes its contact visible, or `None` if it is erased. It never reads the archive.
+    pub(crate) fn contact_visibility(&self, id: ConversationId) -> Result<Option<ContactVisibility>, EngineError> {
+        if let Some(view) = self.with_tenant(|tenant| tenant.conversation(id))? {
+            return Ok(Some(ContactVisibility::from(&view)));
+        }
+        if self.keys().is_erased(id) {
+            return Ok(None);
+        }
+        let row = self.get(CONTACT_VISIBILITY, &conversation_key(self.tenant, id))?;
+        row.map(|row| read_plain(&row).map_err(internal)).transpose()
+    }
+}
 
 /// Returns whether the contact has a conversation that involves the caller or was in one of the scope's queues.
 fn is_visible(replica: &Replica<'_>, scope: &SearchScope, contact: &Profile) -> Result<bool, EngineError> {
     if scope.customers.contains(&contact.customer) {
         return Ok(true);
     }
-    let reveals = |view: &ConversationView| {
-        scope.is_involved(view) || scope.queues.covers(view.queue) || scope.queues.covers(view.entered)
+    let reveals = |id: ConversationId, visibility: ContactVisibility| {
+        scope.queues.is_all()
+            || scope.conversations.contains(&id)
+            || scope.agent.is_some_and(|agent| visibility.mentioned.contains(&agent))
+            || visibility.queues.iter().any(|queue| scope.queues.contains(*queue))
     };
+    let customers: Vec<CustomerId> = contact.others.iter().chain([&contact.customer]).cloned().collect();
     let mut before = None;
     loop {
-        let history = ContactHistory {
-            customers: contact.others.iter().chain([&contact.customer]).cloned().collect(),
-            before,
-            limit: BATCH,
-        };
-        let views = history.execute(replica)?;
-        if views.iter().any(reveals) {
-            return Ok(true);
+        let ids = replica
+            .contacts()
+            .history(&customers, before, BATCH)
+            .map_err(internal)?;
+        for &id in &ids {
+            if replica
+                .contact_visibility(id)?
+                .is_some_and(|visibility| reveals(id, visibility))
+            {
+                return Ok(true);
+            }
         }
-        match views.last().filter(|_| is_full(&views, BATCH)) {
-            Some(last) => before = Some(last.conversation),
-            None => return Ok(false),
+        if ids.len() < BATCH {
+            return Ok(false);
         }
+        before = ids.last().copied();
     }
 }
 

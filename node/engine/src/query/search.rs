@@ -117,7 +117,7 @@ impl SearchScope {
     }
 
     /// Returns whether the agent is involved in the conversation now, or was mentioned in it.
-    pub(super) fn is_involved(&self, view: &ConversationView) -> bool {
+    fn is_involved(&self, view: &ConversationView) -> bool {
         self.conversations.contains(&view.conversation)
             || self.agent.is_some_and(|agent| view.features.mentioned.contains(&agent))
     }

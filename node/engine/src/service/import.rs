@@ -99,8 +99,13 @@ pub async fn import(state: &AppState, identity: &Identity, body: Bytes) -> Resul
 async fn wait_for_index(state: &AppState, tenant: TenantId) {
     let status = state.query(tenant, query::IndexStatus { rebuild: false }).await;
     if status.is_ok_and(|status| status.lag_ms > INDEX_LAG_MAX_MS) {
-        // Contacts are indexed after their conversations, so this waits for both.
-        let _ = state.query(tenant, query::SearchContacts::default()).await;
+        // Contacts are indexed after their conversations, so this waits for both. No field has an empty name. Without
+        // that filter, each wait would visit all contacts, and a large import would take quadratic time.
+        let nothing = query::SearchContacts {
+            fields: vec![(String::new(), String::new())],
+            ..query::SearchContacts::default()
+        };
+        let _ = state.query(tenant, nothing).await;
     }
 }
 

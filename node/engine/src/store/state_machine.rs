@@ -31,10 +31,10 @@ use super::applied_events::EventFeed;
 use super::log_encryption::{self, LogCiphers};
 use super::report_rows::ReportBatches;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CUSTOMERS, DERIVED, ENTRIES, EncryptedContent, Encryptor, FEED, FEEDBACK, FILE_PARTS,
-    FILES, FeedData, FeedRow, MARKS, PRESENCES, REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key,
-    conversation_key, entry_key, fact_key, feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key,
-    replacement_key, resource_key, visit_key,
+    ADDRESSES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES, EncryptedContent,
+    Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, REPLACEMENTS, REPORTS,
+    RESOURCES, STORED_FILES, address_key, child_key, conversation_key, entry_key, fact_key, feed_key, feedback_key,
+    file_key, mark_key, part_key, plain, presence_key, replacement_key, resource_key, visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -345,6 +345,10 @@ impl RowWriter<'_> {
     fn closed(&mut self, tenant: TenantId, closed: &ClosedConversation) {
         let id = closed.view.conversation;
         let sealed = self.encrypt(tenant, KeyPath::conversation(id), closed);
+        if sealed.is_some() {
+            let visibility = plain(&ContactVisibility::from(&closed.view));
+            self.put(CONTACT_VISIBILITY, conversation_key(tenant, id), Some(visibility));
+        }
         self.put(CLOSED, conversation_key(tenant, id), sealed);
     }
 

@@ -18,6 +18,7 @@
 //! rows are equal.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -28,8 +29,9 @@ use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
 use cluster::state_machine::RUN_TABLES_FROM;
 use foldhash::HashMap;
+use routing::event::ConversationView;
 use routing::feed::FeedItem;
-use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, Seq, TenantId};
+use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, QueueId, Seq, TenantId};
 use routing::keys::{CustomerNumber, KeyPath, Keys, Seed, Slot};
 use routing::repeats::MarkId;
 use routing::resources::ResourceId;
@@ -77,6 +79,9 @@ pub const DERIVED: u8 = 22;
 /// The unencrypted table from which repeat contacts are found. It maps `(tenant, customer, time, log index, position)`
 /// to a [`routing::repeats::Mark`].
 pub const MARKS: u8 = 25;
+/// The unencrypted table that maps `(tenant, conversation)` to the [`ContactVisibility`] of a closed conversation. It is
+/// not archived, so contacts can be indexed and authorized without the archive.
+pub const CONTACT_VISIBILITY: u8 = 26;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
@@ -93,6 +98,24 @@ pub enum FeedData {
     Encrypted(Vec<u8>),
     /// The item's conversation added marks to the customer's [`MARKS`] between these two times.
     Contacted(CustomerNumber, Millis, Millis),
+}
+
+/// The queues and agents to which a conversation makes its contact visible.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContactVisibility {
+    /// The conversation's first queue and its latest one.
+    pub queues: BTreeSet<QueueId>,
+    /// The agents who were mentioned in it.
+    pub mentioned: BTreeSet<AgentId>,
+}
+
+impl From<&ConversationView> for ContactVisibility {
+    fn from(view: &ConversationView) -> Self {
+        Self {
+            queues: view.entered.into_iter().chain(view.queue).collect(),
+            mentioned: view.features.mentioned.clone(),
+        }
+    }
 }
 
 /// Returns a conversation's key in [`CLOSED`]. It is also the prefix of the keys of its transcript entries.
@@ -339,7 +362,7 @@ impl EncryptedContent<'_> {
 }
 
 /// Some of the seeds on the path to the key that was derived last. Consecutive messages share most of that path, so
-/// a message's key takes about 3 hashes instead of 15.
+/// a message's key takes about 3 steps instead of 15.
 #[derive(Clone, Copy, Default)]
 struct PathSeeds([Option<(KeyPath, Seed)>; 3]);
 

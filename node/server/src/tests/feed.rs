@@ -110,17 +110,26 @@ async fn events_carry_the_new_values_until_they_are_erased() {
             attributes,
         },
     );
-    let kind = FeedbackKind::Order {
+    let order = FeedbackKind::Order {
         id: "okapi-1".to_owned(),
         thousandths: 12_500,
         currency: "EUR".to_owned(),
     };
-    let order = ContactUpdate::Feedback(Box::new(Feedback {
-        conversation,
-        agent: None,
-        kind,
-    }));
-    let updates = [ContactUpdate::Fields(values.into()), order].map(|update| (CustomerId("ann".to_owned()), update));
+    let survey = FeedbackKind::Survey {
+        survey: Some("loyalty".to_owned()),
+        rating: None,
+        nps: Some(9),
+        comments: [("why".to_owned(), "a fine okapi".to_owned())].into(),
+    };
+    let [order, survey] = [order, survey].map(|kind| {
+        ContactUpdate::Feedback(Box::new(Feedback {
+            conversation,
+            agent: None,
+            kind,
+        }))
+    });
+    let updates =
+        [ContactUpdate::Fields(values.into()), order, survey].map(|update| (CustomerId("ann".to_owned()), update));
     let by = Principal::Admin("crm".to_owned());
     rig.run(
         OWN_TENANT,
@@ -136,7 +145,8 @@ async fn events_carry_the_new_values_until_they_are_erased() {
         [
             "conversation.updated",
             "customer.changed",
-            "conversation.order_recorded"
+            "conversation.order_recorded",
+            "conversation.survey_answered"
         ]
     );
     let data = |position: usize| &page["events"][position]["data"];
@@ -145,6 +155,10 @@ async fn events_carry_the_new_values_until_they_are_erased() {
     assert_eq!(
         (&data(2)["order"], &data(2)["total"]),
         (&json!("okapi-1"), &json!(12.5))
+    );
+    assert!(
+        data(3)["nps"] == 9 && data(3)["comments"]["why"] == "a fine okapi",
+        "{page}"
     );
 
     let (path, body) = (format!("/v1/conversations/{id}"), json!({ "epoch": epoch }));

@@ -245,6 +245,23 @@ async fn removing_addresses_and_merging_require_all_of_a_contacts_queues() {
 }
 
 #[tokio::test]
+async fn contacts_stay_limited_to_their_queues_while_the_archive_is_lost() {
+    let rig = rig().await;
+    closed(&rig, "al", QUEUE).await;
+    closed(&rig, "bo", PRIVATE).await;
+    for segment in rig.archive_now().await {
+        rig.archive().store.delete(OWN_TENANT, segment.id).await.unwrap();
+    }
+    rig.clear_archive_cache();
+    limit_supervisor(&rig).await;
+
+    let page = rig.get("/v1/contacts", &supervisor()).await.ok();
+    assert!(page["total"] == 1 && page["incomplete"] == false, "{page}");
+    rig.get("/v1/contacts/al", &supervisor()).await.ok();
+    assert_eq!(rig.get("/v1/contacts/bo", &supervisor()).await.problem().0, 404);
+}
+
+#[tokio::test]
 async fn a_legal_hold_prevents_merges_and_the_removal_of_addresses() {
     let (rig, sue) = (rig().await, supervisor());
     for customer in ["al", "bo", "cy"] {

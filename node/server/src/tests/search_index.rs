@@ -304,9 +304,10 @@ async fn rebuild_skips_a_lost_segment_and_indexes_it_once_it_is_restored() {
     rig.clear_archive_cache();
 
     let index = ObservedIndex::install(&rig);
-    for (path, total) in [("/v1/conversations?text=wisteria", 1), ("/v1/contacts", 2)] {
+    // Contacts are indexed without the archive.
+    for (path, total, incomplete) in [("/v1/conversations?text=wisteria", 1, true), ("/v1/contacts", 2, false)] {
         let page = rig.get(path, &supervisor()).await.ok();
-        assert!(page["total"] == total && page["incomplete"] == true, "{page}");
+        assert!(page["total"] == total && page["incomplete"] == incomplete, "{page}");
     }
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/search-index");
     let status = rig.admin("GET", &path, None).await.ok();

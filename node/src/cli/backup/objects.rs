@@ -13,7 +13,7 @@ use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -34,6 +34,15 @@ const CONCURRENCY: usize = 4;
 /// An object and the tenant that owns it.
 pub(super) type TenantObject = (TenantId, ArchiveObject);
 
+/// The error for an object of which a backup has no intact copy.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DamagedCopy {
+    #[error("{0} is damaged; delete it, and the next backup copies it again")]
+    Corrupt(Path),
+    #[error("{0} is missing from the backup; the next backup copies it again")]
+    Missing(Path),
+}
+
 /// Returns the objects in the catalogs of a tenant shard's backup file.
 pub(super) fn listed_in(file: impl Read) -> Result<Vec<TenantObject>> {
     let state = ::cluster::backup::state_of(file, FORMAT, runtime::next_format::supported_versions())?;
@@ -53,19 +62,24 @@ pub(super) fn hex(bytes: &[u8]) -> String {
         .concat()
 }
 
-/// Runs `step` for each object, a few at a time, and reports the progress under `name`.
-pub(super) async fn for_each<'a, E, F: Future<Output = Result<(), E>>>(
+/// Runs `step` for each object, a few at a time, and reports the progress under `name`. Returns the objects for
+/// which `step` returned `true`.
+pub(super) async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
     name: &str,
     objects: &'a [TenantObject],
     step: impl Fn(&'a TenantObject) -> F,
-) -> Result<(), E> {
+) -> Result<Vec<TenantObject>, E> {
     let progress = Progress::new(name, objects.len());
     let steps = objects.iter().map(|object| {
         let (step, progress) = (step(object), &progress);
-        async move { step.await.map(|()| progress.add_object(object.1.bytes)) }
+        async move {
+            let is_done = step.await?;
+            progress.add_object(object.1.bytes);
+            Ok::<_, E>(Vec::from_iter(is_done.then(|| object.clone())))
+        }
     });
     let results = futures::stream::iter(steps).buffer_unordered(CONCURRENCY);
-    results.try_collect().await
+    results.try_concat().await
 }
 
 /// The archive objects in a backup location, as seen with one backup key.
@@ -157,11 +171,9 @@ impl BackupObjects {
                 archive::verify(&entry, &content)?;
                 Ok(content)
             });
-            let advice = || format!("{path} is damaged; delete it, and the next backup copies it again");
-            return content.await?.with_context(advice);
+            return content.await?.context(DamagedCopy::Corrupt(path));
         }
-        let path = Self::path(&self.directory, object);
-        bail!("{path} is missing from the backup; the next backup copies it again")
+        Err(DamagedCopy::Missing(Self::path(&self.directory, object)).into())
     }
 
     /// Deletes every copy except those of `needed` under this key, and returns how many it deleted.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Report;
+use crate::chunked_map::ChunkedMap;
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::report::{AgentTime, Metrics, RowKey, Subject};
-use crate::state::rows::chunked_map::ChunkedMap;
 use crate::state::rows::tenant::Tenant;
 use crate::view::QueueRates;
 

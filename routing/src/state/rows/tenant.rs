@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
-use super::chunked_map::ChunkedMap;
 use super::conversation::{Conversation, Stage};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use super::tombstones::Tombstones;
 use crate::archive::Catalog;
 use crate::audit::AuditChain;
+use crate::chunked_map::ChunkedMap;
 use crate::command::Principal;
 use crate::event::{AgentItem, ClosedConversation, ConversationView};
 use crate::feed::FeedCount;

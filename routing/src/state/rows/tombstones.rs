@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
-use super::chunked_map::ChunkedMap;
+use crate::chunked_map::ChunkedMap;
 use crate::ids::{ConversationId, Millis};
 
 /// The number of tombstones that each insertion checks for expiry. In a steady state, about one in this many is expired.

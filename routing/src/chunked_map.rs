@@ -37,6 +37,24 @@ impl<K, V> Default for ChunkedMap<K, V> {
     }
 }
 
+impl<K: Ord + Clone, V: PartialEq> PartialEq for ChunkedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl<K: Ord + Clone, V: Eq> Eq for ChunkedMap<K, V> {}
+
+impl<K: Ord + Clone, V> FromIterator<(K, V)> for ChunkedMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(rows: I) -> Self {
+        let mut map = Self::default();
+        for (key, row) in rows {
+            map.put(key, Arc::new(row));
+        }
+        map
+    }
+}
+
 impl<K: Ord + Clone, V> ChunkedMap<K, V> {
     pub(crate) fn len(&self) -> usize {
         self.len
@@ -150,6 +168,13 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
             .map(|(key, row)| (key, row))
     }
 
+    /// Returns the row with the greatest key that is less than `key`.
+    pub(crate) fn last_before(&self, key: &K) -> Option<(&K, &Arc<V>)> {
+        let mut chunks = self.chunks.range(..key).rev();
+        let last = chunks.find_map(|(_, chunk)| chunk[..chunk.partition_point(|(k, _)| k < key)].last());
+        last.map(|(key, row)| (key, row))
+    }
+
     /// Returns the rows with keys greater than `key`, in ascending order.
     pub(crate) fn iter_after(&self, key: K) -> impl Iterator<Item = (&K, &Arc<V>)> {
         self.iter_from(key.clone()).skip_while(move |(k, _)| **k == key)
@@ -198,6 +223,7 @@ mod tests {
                 prop_assert!(rows.iter().map(|(k, v)| (*k, **v)).eq(model.iter().map(|(k, v)| (*k, *v))));
                 for key in [0, 7, 200, 399] {
                     prop_assert_eq!(rows.get(&key).map(|v| **v), model.get(&key).copied());
+                    prop_assert_eq!(rows.last_before(&key).map(|(k, _)| k), model.range(..key).next_back().map(|(k, _)| k));
                     prop_assert!(rows.iter_from(key).map(|(k, _)| *k).eq(model.range(key..).map(|(k, _)| *k)));
                     prop_assert!(rows.iter_after(key).map(|(k, _)| *k).eq(model.range(key + 1..).map(|(k, _)| *k)));
                 }

@@ -259,6 +259,8 @@ async fn lost_segment_blocks_neither_backups_nor_retention() {
             .contains(name)
     };
     until("the segment is reported", &is_reported).await;
+    let error = nodes.cluster.kaiwa(1, &["reindex"]).await.unwrap_err();
+    assert!(format!("{error:#}").contains("is incomplete"), "{error:#}");
 
     expire_old(&nodes).await;
     until("the segment has expired", async || !is_reported().await).await;

@@ -6,7 +6,7 @@ use engine::http::caller::Caller;
 use engine::http::input::PathParams;
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, query};
 use protocol::access::{Action, Identity, Permission};
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
@@ -70,7 +70,7 @@ pub(super) async fn erase_customer_data(
 ) -> Reply<ErasureResponse> {
     let known = profile(state, identity, customer).await?;
     let customers = privacy::covered_ids(state, identity.tenant, &known).await?;
-    let own = privacy::conversations_of(state, identity.tenant, &customers).await?;
+    let own = privacy::conversation_ids_of(state, identity.tenant, &customers).await?;
     erase_all(state, identity, own, &customers).await
 }
 
@@ -93,8 +93,17 @@ pub async fn erase_conversation(
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ErasureResponse> {
     identity.require(Permission::DataErase)?;
-    let view = state.authorize(&identity, Action::Read, conversation).await?;
-    erase_all(&state, &identity, vec![view], &[]).await
+    match state.authorize(&identity, Action::Read, conversation).await {
+        Err(problem) if !may_erase_unread(&identity, &problem) => Err(problem),
+        _ => erase_all(&state, &identity, vec![conversation], &[]).await,
+    }
+}
+
+/// Returns whether the caller may erase a conversation although reading it failed with `problem`.
+///
+/// A lost segment must not block an erasure. Its conversations are closed, but their queues are unknown.
+fn may_erase_unread(identity: &Identity, problem: &Problem) -> bool {
+    problem.code == "archive_corrupt" && identity.queues.is_all() && identity.has_authority(Action::Read)
 }
 
 fn closed(view: &ConversationView) -> Result<(), Problem> {
@@ -111,23 +120,31 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
     }
 }
 
-/// Erases `conversations`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
+/// Erases `sources`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
 /// held, open or outside the caller's teams.
 async fn erase_all(
     state: &AppState,
     identity: &Identity,
-    mut conversations: Vec<ConversationView>,
+    sources: Vec<ConversationId>,
     customers: &[CustomerId],
 ) -> Reply<ErasureResponse> {
-    let sources = conversations.iter().map(|view| view.conversation).collect();
-    conversations.extend(privacy::derived_from(state, identity.tenant, sources).await?);
+    let derived = privacy::derived_from(state, identity.tenant, sources.clone()).await?;
+    let (mut ids, mut conversations) = (Vec::new(), Vec::new());
+    for id in sources.into_iter().chain(derived) {
+        match state.query(identity.tenant, query::Conversation(id)).await {
+            Ok(None) => continue,
+            Ok(Some(view)) => conversations.push(view),
+            Err(problem) if may_erase_unread(identity, &problem) => {}
+            Err(problem) => return Err(problem),
+        }
+        ids.push(id);
+    }
     let is_in_scope = |view: &ConversationView| identity.queues.covers(view.queue) || identity.may_see(view);
     if !conversations.iter().all(is_in_scope) {
         return Err(Problem::forbidden(
             "the erasure includes conversations outside the queues of your teams",
         ));
     }
-    let ids: Vec<_> = conversations.iter().map(|view| view.conversation).collect();
     let contacts = customers.iter().cloned().map(HoldTarget::Contact);
     let targets: Vec<_> = contacts
         .chain(ids.iter().copied().map(HoldTarget::Conversation))

@@ -144,8 +144,7 @@ pub async fn hold_contact(
     let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
     let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    let views = privacy::conversations_of(&state, identity.tenant, &customers).await?;
-    let conversations: Vec<_> = views.iter().map(|view| view.conversation).collect();
+    let conversations = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;
     let (mut customers, mut conversations) = (customers.chunks(MERGED_MAX), conversations.chunks(ERASE_BATCH_MAX));
     loop {
         let command = Command::PlaceHold {

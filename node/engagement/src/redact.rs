@@ -81,7 +81,10 @@ pub async fn redact_entry(
     let command = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
     // An emailed transcript contains only the entries that the customer can see.
     let is_public = entry.kind.for_customer();
-    let mut copies = privacy::derived_from(&state, tenant, vec![conversation]).await?;
+    let mut copies = Vec::new();
+    for id in privacy::derived_from(&state, tenant, vec![conversation]).await? {
+        copies.extend(state.query(tenant, query::Conversation(id)).await?);
+    }
     let source = Value::Text(conversation.to_string());
     copies.retain(|copy| {
         is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)

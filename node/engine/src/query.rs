@@ -281,6 +281,7 @@ queries! {
         Feedback: Plain -> FeedbackPage,
         Usage: Plain -> routing::quotas::StateUsage,
         ContactIds: Plain -> Vec<CustomerId>,
+        ContactConversationIds: Plain -> Vec<ConversationId>,
         DerivedConversations: Plain -> Vec<ConversationId>,
         EntryVersion: Plain -> Option<(Entry, Option<Slot>)>,
         ErasedFiles: Plain -> ErasedFilesPage,

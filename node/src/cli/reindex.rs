@@ -61,6 +61,7 @@ pub(super) async fn run(args: &ReindexArgs) -> Result<(), CliError> {
         Some(wanted) => vec![tenant::named(&admin, wanted).await?],
         None => tenant::tenants(&admin).await?,
     };
+    let mut incomplete = Vec::new();
     for row in tenants {
         let path = format!("/v1/admin/tenants/{}/search-index", row.id);
         if !args.status {
@@ -75,11 +76,21 @@ pub(super) async fn run(args: &ReindexArgs) -> Result<(), CliError> {
                 print_line(&line);
                 printed = line;
             }
-            if args.status || args.no_wait || status.rebuild_percent.is_none() {
+            if args.status || args.no_wait {
+                break;
+            }
+            if status.rebuild_percent.is_none() {
+                incomplete.extend(status.error.map(|_| row.name));
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+    if !incomplete.is_empty() {
+        return Err(CliError::Failed(anyhow::anyhow!(
+            "the index of {} is incomplete. The node keeps retrying; `kaiwa archive status` lists any damaged segments",
+            incomplete.join(", ")
+        )));
     }
     Ok(())
 }

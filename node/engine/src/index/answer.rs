@@ -138,11 +138,20 @@ impl Indexer {
             let _turn = self.load_turn().await?;
             let (ids, shared, text) = (page.items.clone(), Arc::clone(&request), query.text.clone());
             let loaded = source.read(tenant, move |replica| {
-                hits::load(&ids, |id| hits::conversation(replica, *id, &shared, &text))
+                let mut has_damage = false;
+                let loaded = hits::load(&ids, |id| match hits::conversation(replica, *id, &shared, &text) {
+                    // Unlike an outage, damage does not pass, so it must not hide the other results.
+                    Err(EngineError::ArchiveCorrupt(_)) => {
+                        has_damage = true;
+                        Ok(None)
+                    }
+                    hit => hit,
+                })?;
+                Ok((loaded, has_damage))
             });
-            let (found, used) = loaded.await?;
+            let ((found, used), has_damage) = loaded.await?;
             if used == page.items.len() {
-                let incomplete = was_incomplete || is_incomplete(&state, lacks_data);
+                let incomplete = has_damage || was_incomplete || is_incomplete(&state, lacks_data);
                 let page = page_info(page, used - found.len(), incomplete);
                 return Ok(FoundConversations { found, page });
             }

@@ -27,6 +27,30 @@ impl ContactIds {
     }
 }
 
+/// Returns the next conversations of a contact that are not erased, newest first. It never reads the archive. Only the
+/// page after the last conversation is empty.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ContactConversationIds {
+    /// The contact's customer IDs, including merged ones.
+    pub customers: Vec<CustomerId>,
+    /// The last ID of the previous page, or `None` for the first page.
+    pub before: Option<ConversationId>,
+}
+
+impl ContactConversationIds {
+    pub(super) fn execute(mut self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
+        loop {
+            let page = replica.contacts().history(&self.customers, self.before, PAGE_MAX);
+            let mut ids = page.map_err(internal)?;
+            self.before = ids.last().copied();
+            ids.retain(|id| !replica.keys().is_erased(*id));
+            if !ids.is_empty() || self.before.is_none() {
+                return Ok(ids);
+            }
+        }
+    }
+}
+
 /// Returns the conversations that started with a copy or quotation of a conversation. They may be erased.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DerivedConversations(pub ConversationId);

@@ -55,9 +55,34 @@ pub async fn conversations_of(
     Ok(all)
 }
 
+/// Returns the IDs of what [`conversations_of`] returns. It works even if their segments are lost.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn conversation_ids_of(
+    state: &AppState,
+    tenant: TenantId,
+    customers: &[CustomerId],
+) -> Result<Vec<ConversationId>, Problem> {
+    let mut all = BTreeSet::new();
+    for chunk in customers.chunks(MERGED_MAX) {
+        let mut before = None;
+        loop {
+            let customers = chunk.to_vec();
+            let ids = state
+                .query(tenant, query::ContactConversationIds { customers, before })
+                .await?;
+            let Some(last) = ids.last() else { break };
+            before = Some(*last);
+            all.extend(ids);
+        }
+    }
+    Ok(all.into_iter().collect())
+}
+
 /// Returns the conversations that copy or quote any of `sources`, directly or through one another. These are emailed
 /// transcripts, and replies that started a new conversation. The result excludes `sources`, and lists each conversation
-/// after the one that it derives from.
+/// after the one that it derives from. Some may be erased.
 ///
 /// # Errors
 /// Returns an error if a query fails.
@@ -65,14 +90,14 @@ pub async fn derived_from(
     state: &AppState,
     tenant: TenantId,
     mut sources: Vec<ConversationId>,
-) -> Result<Vec<ConversationView>, Problem> {
+) -> Result<Vec<ConversationId>, Problem> {
     let mut seen: BTreeSet<_> = sources.iter().copied().collect();
     let mut all = Vec::new();
     while let Some(source) = sources.pop() {
         for id in state.query(tenant, query::DerivedConversations(source)).await? {
             if seen.insert(id) {
                 sources.push(id);
-                all.extend(state.query(tenant, query::Conversation(id)).await?);
+                all.push(id);
             }
         }
     }

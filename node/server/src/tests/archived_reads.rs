@@ -289,6 +289,42 @@ async fn conversation_within_the_range_of_a_segment_is_read_without_the_archive(
 }
 
 #[tokio::test]
+async fn lost_segment_blocks_neither_lists_nor_erasures_nor_holds() {
+    let (rig, sue) = (rig().await, supervisor());
+    let anns = closed(&rig, "ann", &["hello"]).await;
+    let bobs = closed(&rig, "bob", &["hello"]).await;
+    let cys = closed(&rig, "cy", &["hello"]).await;
+    let segments = rig.archive_now().await;
+    closed(&rig, "di", &["hello"]).await;
+    let search = async || rig.get("/v1/conversations?text=hello", &sue).await.ok();
+    assert_eq!(search().await["total"], 4);
+    for segment in segments {
+        rig.archive().store.delete(OWN_TENANT, segment.id).await.unwrap();
+    }
+    rig.clear_archive_cache();
+    let page = search().await;
+    assert!(
+        page["conversations"][0]["customer"] == "di" && page["incomplete"] == true,
+        "{page}"
+    );
+
+    for (erased, conversation) in [("/v1/contacts/ann", &anns), (bobs.as_str(), &bobs)] {
+        assert_eq!(
+            rig.call("DELETE", erased, &sue, Value::Null).await.ok()["conversations"],
+            1
+        );
+        assert_eq!(rig.get(conversation, &sue).await.status, 404);
+    }
+    rig.call("PUT", "/v1/contacts/cy/hold", &sue, json!({"reason": "case 7"}))
+        .await
+        .ok();
+    assert_eq!(
+        rig.call("DELETE", &cys, &sue, Value::Null).await.problem(),
+        (409, "legal_hold")
+    );
+}
+
+#[tokio::test]
 async fn unreadable_segment_is_an_error_until_the_conversation_is_erased() {
     let rig = rig().await;
     let path = closed(&rig, "ann", &["hello"]).await;

@@ -37,9 +37,9 @@ pub(super) type TenantObject = (TenantId, ArchiveObject);
 /// The error for an object of which a backup has no intact copy.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DamagedCopy {
-    #[error("{0} is damaged; delete it, and the next backup copies it again")]
+    #[error("{0} is damaged; delete it, and the next backup copies it again if the cluster has it")]
     Corrupt(Path),
-    #[error("{0} is missing from the backup; the next backup copies it again")]
+    #[error("{0} is missing from the backup; the next backup copies it again if the cluster has it")]
     Missing(Path),
 }
 

@@ -94,6 +94,7 @@ class Cluster:
     """Three nodes, each in its own process. `lmtp` lists their LMTP ports."""
 
     def __init__(self, kaiwa, folder):
+        self.taken = set()
         self.lmtp = free_ports(3)
         listens = [f'lmtp_listen = "127.0.0.1:{port}"' for port in self.lmtp]
         self.nodes = [Node(kaiwa, folder, number, own=own) for number, own in enumerate(listens, 1)]
@@ -225,17 +226,22 @@ class Cluster:
             yield
 
     def accept(self):
-        """Accepts the next conversation that is offered to the agent and returns its ID."""
+        """Returns the ID of the agent's next conversation. A chat is accepted, and email and messages are already assigned."""
         def accepted():
             # An agent without a connection is soon marked as disconnected and loses the offer, so sign in again.
             self.ask("POST", "/v1/me/sign-in", {})
             for one in self.ask("GET", "/v1/me")["conversations"]:
+                assignment = (one["conversation"], one["epoch"])
+                if one["phase"] == "assigned" and not one["live"] and assignment not in self.taken:
+                    self.taken.add(assignment)
+                    return one["conversation"]
                 if one["phase"] == "offered":
                     with suppress(RuntimeError):
                         self.ask("POST", f"/v1/conversations/{one['conversation']}/offer/accept", {"epoch": one["epoch"]})
+                        self.taken.add(assignment)
                         return one["conversation"]
 
-        self.last = until("a conversation is offered and accepted", accepted)
+        self.last = until("a conversation is assigned", accepted)
         return self.last
 
     def say(self, conversation, text, **more):

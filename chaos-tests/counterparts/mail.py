@@ -202,7 +202,7 @@ def story(cluster, servers, say):
     conversation = cluster.accept()
     heard = cluster.heard(conversation)
     assert heard[0].strip() == "いつ届きますか？", heard
-    say(f"an email is queued, offered and accepted: {heard[0].strip()}")
+    say(f"an email is queued and assigned: {heard[0].strip()}")
     cluster.say(conversation, "明日です。")
     first = until("the reply is in the customer's mailbox", servers.came)[0]
     assert first["subject"] == "Re: 納期", first["subject"]

@@ -168,7 +168,7 @@ def story(cluster, gateway, say):
     gateway.carrier.write("納期は？")
     conversation = cluster.accept()
     assert cluster.heard(conversation) == ["納期は？"], cluster.heard(conversation)
-    say("an SMS is queued, offered and accepted: 納期は？")
+    say("an SMS is queued and assigned: 納期は？")
     long = "明日の午後です。" * 20 + "😀"
     cluster.say(conversation, long)
     until("the reply reaches the phone", lambda: gateway.read() == [long])

@@ -6,17 +6,17 @@
 Audio is verified by the tones that each phone receives. Requires the Debian packages kamailio, rtpengine-daemon,
 baresip-core and sip-tester. The browser scenario also requires chromium, nodejs and coturn.
 
-Set VOICE_ONLY to a space-separated list of scenarios to run, and VOICE_SHOTS to a directory for screenshots.
+Set VOICE_ONLY to a space-separated list of scenarios to run, and KAIWA_SHOTS to a directory for screenshots.
 """
 
 import email.policy
 import json
 import os
-import subprocess
 import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from cluster import until
 from node import ROOT, wait_for
@@ -72,7 +72,7 @@ def agent(name, queues, at_once=1, more=""):
 
 class Line(Edge):
     phones = ("mia", "noa", "sue", "crowd", *(f"no{status}" for status in REFUSALS))
-    site, smtp = free_port(), free_port()
+    smtp = free_port()
 
     def resources(self, cluster, more=""):
         staff = [agent("aiko", ["support"]), agent("mia", ["support"]), agent("noa", ["support", "sales"]), agent("crowd", ["crowd"], CROWD)]
@@ -96,9 +96,6 @@ relay_only = true
 name = "mail"
 channel = "email"
 email = {{ address = "help@shop.test", smtp = "smtp://127.0.0.1:{self.smtp}" }}
-[[widget]]
-name = "shop"
-origins = ["http://127.0.0.1:{self.site}"]
 [[voice_line]]
 name = "main"
 secret = "line"
@@ -143,7 +140,7 @@ class Story:
             self.cluster.ask("POST", f"/v1/me/sign-{way}", {}, self.tokens[name])
 
     def open(self):
-        return [one for one in self.cluster.ask("GET", "/v1/conversations?status=open&order=asc&limit=500")["conversations"] if one["phase"] not in ("closed", "wrap_up")]
+        return [one for one in self.cluster.ask("GET", "/v1/conversations?status=open,pending,snoozed&order=asc&limit=500")["conversations"] if one["phase"] not in ("closed", "wrap_up")]
 
     def calls(self, phone, number):
         phone.dials(number)
@@ -404,23 +401,32 @@ class Story:
         said = {"channel": "web_chat", "customer": f"unverified:voice:{HANA}", "message": {"text": "Where is my teapot?"}}
         chat = cluster.ask("POST", "/v1/conversations", said, self.tokens["sue"])["conversation"]["conversation"]
         cluster.ask("POST", f"/v1/conversations/{chat}/close", {}, self.tokens["sue"])
-        nodes = [f"http://127.0.0.1:{node.api}" for node in cluster.nodes]
-        given = {"nodes": nodes, "tenant": cluster.tenant, "agent": self.tokens["aiko"], "site": edge.site, "voice": str(edge.folder / "desk.wav")}
-        shots = ["--shots", os.environ["VOICE_SHOTS"]] if "VOICE_SHOTS" in os.environ else []
-        script = edge.spawn("browsers", "node", ROOT / "chaos-tests/browser/calls.mjs", *shots,
-                            env={**os.environ, "SCENE": json.dumps(given)}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        steps = {"dial": lambda: hana.dials(100), "hears": hana.hears, "is": hana.becomes, "kill": cluster.kill_the_leader, "revive": self.revive}
-        try:
-            for line in script.stdout:
-                if line.startswith("["):
-                    step, *words = json.loads(line)
-                    print(json.dumps(steps[step](*words)), file=script.stdin, flush=True)
-                else:
-                    self.say(line.strip())
-        finally:
-            script.stdin.close()  # makes the script stop its browsers
-            script.wait(120)
-        assert script.returncode == 0, "calls.mjs failed; see browsers.log"
+        steps = {"dials": lambda: hana.dials(100), "hears": hana.hears, "becomes": hana.becomes}
+
+        class Caller(BaseHTTPRequestHandler):
+            """Performs the caller's steps for the browser test, such as `POST /hears/music`."""
+
+            def do_POST(self):
+                step, *arguments = self.path.split("/")[1:]
+                steps[step](*arguments)  # An exception is printed and drops the connection, which fails the test.
+                self.send_response_only(204)
+                self.end_headers()
+
+        with HTTPServer(("127.0.0.1", 0), Caller) as server:
+            server.timeout = 0.5
+            web = ROOT / "node/web"
+            environment = {
+                **os.environ,
+                "VOICE_AGENT_URL": f"http://127.0.0.1:{cluster.nodes[0].api}/inbox/mine#token={self.tokens['aiko']}",
+                "VOICE_CALLER_URL": f"http://127.0.0.1:{server.server_port}",
+                "VOICE_MICROPHONE": str(edge.folder / "desk.wav"),
+            }
+            test = edge.spawn("browsers", web / "node_modules/.bin/playwright", "test", "softphone", "--config", web,
+                              "--output", edge.folder / "playwright", env=environment)
+            while test.poll() is None:
+                server.handle_request()
+        assert test.returncode == 0, "softphone.spec.ts failed; see browsers.log"
+        self.say("the softphone shows an earlier chat while ringing, and audio works both ways, including after hold and a reload")
         self.sign("out", "aiko")
 
     def crowd(self):

@@ -128,7 +128,7 @@ async fn owned(reader: &Rest) -> Result<BTreeMap<ConversationId, String>> {
     let (mut owners, mut cursor) = (BTreeMap::new(), String::new());
     let started = std::time::Instant::now();
     loop {
-        let path = format!("/v1/conversations?status=assigned,paused&limit=500{cursor}");
+        let path = format!("/v1/conversations?phase=assigned,paused&limit=500{cursor}");
         let page = reader.get(&path).await?;
         if page["incomplete"] == true {
             anyhow::ensure!(

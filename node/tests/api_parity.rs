@@ -119,11 +119,10 @@ impl Chat {
             if let Some(id) = me["conversations"][0]["conversation"].as_str() {
                 break id.to_owned();
             }
-            assert!(Instant::now() < until, "the inbound message created no offer: {me}");
+            assert!(Instant::now() < until, "the inbound message was not assigned: {me}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         };
         let this = std::mem::replace(&mut self.conversation, other);
-        self.accepted("aiko").await;
         self.does("aiko", "messages", json!({"body": {"text": "good day"}}))
             .await;
         let is_told = |(_, entries): &(Value, BTreeMap<u64, Value>)| {
@@ -136,6 +135,8 @@ impl Chat {
         }
         let carrier = json!({"name": "carrier", "at": {"account": "pigeon", "address": "P2"}});
         self.does("aiko", "external-participants", carrier).await;
+        self.does("aiko", "channel", json!({"account": "pigeon", "address": "P1"}))
+            .await;
         self.compare("undelivered reply and external participant").await;
         self.does("aiko", "close", json!({})).await;
         self.conversation = this;
@@ -162,6 +163,10 @@ impl Chat {
         }
         // WebSocket clients receive this field in a separate, periodic frame.
         shown.as_object_mut().unwrap().remove("waiting");
+        // Frames omit these, because a follower has the transcript and can look up the contact.
+        for name in ["contact_name", "preview", "unread"] {
+            shown.as_object_mut().unwrap().remove(name);
+        }
         let path = format!("{path}/entries?limit=500");
         let (_, page) = self.nodes.call(Method::GET, &path, &of(who), None).await;
         let entries = page["entries"].as_array().unwrap().iter().cloned();
@@ -311,6 +316,20 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.loses_an_answer().await;
     chat.does("ann", "reopen", json!({})).await;
     chat.compare("reopened").await;
+    let (path, snooze) = (
+        format!("conversations/{}", chat.conversation),
+        json!({"snoozed_until_ms": in_an_hour}),
+    );
+    let snoozed = chat.nodes.call(Method::PATCH, &path, &of("sue"), Some(&snooze)).await;
+    assert_eq!(snoozed.0, 200, "{snoozed:?}");
+    let duplicate = json!({"customer": "bob"});
+    let (_, started) = chat
+        .nodes
+        .call(Method::POST, "conversations", &of("sue"), Some(&duplicate))
+        .await;
+    chat.does("sue", "merge", json!({"source": started["receipt"]["conversation"]}))
+        .await;
+    chat.compare("snoozed by staff and merged").await;
 
     let document = chat.nodes.call(Method::GET, "../openapi.json", "", None).await.1;
     let kinds = &document["components"]["schemas"]["EntryContent"]["discriminator"]["mapping"];

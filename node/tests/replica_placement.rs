@@ -33,6 +33,58 @@ async fn held_by(nodes: &Nodes, wanted: &[u64]) {
     }
 }
 
+/// Checks that the inbox's frames and views work on node 1.
+async fn inbox_is_live(nodes: &Nodes, conversation: &str) {
+    nodes
+        .admin(
+            Method::PUT,
+            &format!("agents/agt_{:032x}", 77),
+            Some(json!({"name": "kim", "role": "supervisor"})),
+        )
+        .await;
+    let (kim, bert) = (token("k", Role::Supervisor, "kim"), token("k", Role::Agent, "bert"));
+    let mut watcher = Socket::greeted(&nodes.cluster, 1, &kim).await;
+    watcher.send(&json!({"v": 1, "type": "watch_inbox"})).await;
+    while watcher.frame().await["type"] != "inbox_changed" {}
+
+    let (_, directory) = nodes.call(Method::GET, "directory", &kim, None).await;
+    let note = json!({"body": {"text": "Yours?"}, "mentions": [directory["agents"][1]["agent"]]});
+    nodes
+        .call(
+            Method::POST,
+            &format!("conversations/{conversation}/notes"),
+            &kim,
+            Some(&note),
+        )
+        .await;
+    while watcher.frame().await["conversations"] != true {}
+    let (_, page) = nodes
+        .call(Method::GET, "conversations?mentioned=me&status=open", &bert, None)
+        .await;
+    assert_eq!(page["conversations"][0]["preview"]["text"], "Yours?", "{page}");
+
+    let mut colleague = Socket::greeted(&nodes.cluster, 2, &bert).await;
+    for socket in [&mut watcher, &mut colleague] {
+        socket
+            .send(&json!({"v": 1, "type": "follow", "conversation": conversation, "cursor": 0}))
+            .await;
+        loop {
+            let frame = socket.frame().await;
+            if frame["type"] == "entry" && frame["conversation"] == conversation {
+                break;
+            }
+        }
+    }
+    for socket in [&mut watcher, &mut colleague] {
+        socket
+            .send(&json!({"v": 1, "type": "viewing", "conversation": conversation, "activity": "replying"}))
+            .await;
+    }
+    for socket in [&mut watcher, &mut colleague] {
+        while socket.frame().await["activity"] != "replying" {}
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_replica_serves_the_tenant() {
     let nodes = Nodes::with_tenant(4, TENANT).await;
@@ -70,6 +122,11 @@ async fn node_without_a_replica_serves_the_tenant() {
     );
     let (_, told) = nodes.call(Method::GET, &path, &eve, None).await;
     assert_eq!(told["entries"][0]["content"]["body"]["text"], "a ***", "{told}");
+
+    let inbox = inbox_is_live(&nodes, begun["receipt"]["conversation"].as_str().unwrap());
+    tokio::time::timeout(2 * TIMEOUT, inbox)
+        .await
+        .expect("the inbox frames arrive");
 
     // Node 1 has no replica, so its feed readers wait on the leader.
     let latest = nodes.admin(Method::GET, "feed?after=latest", None).await;

@@ -23,8 +23,9 @@ use sha2::{Digest, Sha256};
 use crate::command::{Command, Envelope, Override, Principal};
 use crate::event::{AuditRecord, Event};
 use crate::feed::FeedCount;
+use crate::helpdesk::Update;
 use crate::holds::HoldTarget;
-use crate::ids::{AgentId, Millis};
+use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits;
 use crate::settings::AgentSettings;
 
@@ -96,6 +97,14 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
         Command::JoinAs { conversation, role, .. } => AuditAction::new("join_as")
             .to("conversation", conversation)
             .on("role", role.as_str()),
+        Command::UpdateConversation {
+            conversation, update, ..
+        } => return updated(*conversation, update).into_iter().collect(),
+        Command::MergeConversations {
+            conversation, source, ..
+        } => AuditAction::new("merge_conversations")
+            .to("conversation", conversation)
+            .to("source", source),
         Command::RecordView { conversation, .. } => AuditAction::new("view").to("conversation", conversation),
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record per resource, because a single record for a large batch would exceed the size of a row.
@@ -147,6 +156,23 @@ pub(crate) fn membership_changes(
     actions
 }
 
+/// Describes the parts of an update that affect routing or access. Routine changes, such as tags, are not audited.
+fn updated(conversation: ConversationId, update: &Update) -> Option<AuditAction<'static>> {
+    let fields: [(_, Option<Value>); 5] = [
+        (
+            "assignee",
+            update.assignee.map(|agent| agent.map(|id| id.to_string()).into()),
+        ),
+        ("team", update.team.clone().map(Value::from)),
+        ("queue", update.queue.map(|id| id.to_string().into())),
+        ("priority", update.priority.map(Value::from)),
+        ("spam", update.spam.map(Value::from)),
+    ];
+    let mut action = AuditAction::new("update_conversation").to("conversation", conversation);
+    (action.to).extend(fields.into_iter().filter_map(|(name, value)| Some((name, value?))));
+    (action.to.len() > 1).then_some(action)
+}
+
 fn resource(event: &Event) -> Option<AuditAction<'static>> {
     let Event::Resource(said) = event else { return None };
     let deed = AuditAction::new("change_resources")
@@ -187,6 +213,7 @@ fn actor_json(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::Redact(redaction) => Some(&redaction.by),
+        Command::UpdateConversation { editor, .. } | Command::MergeConversations { editor, .. } => Some(&editor.by),
         Command::ActivatePolicy { by, .. }
         | Command::DeleteFile { by, .. }
         | Command::PlaceHold { by, .. }

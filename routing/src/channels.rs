@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Channel, ConversationId, CustomerId, Seq};
 use crate::limits::REMARK_MAX_BYTES;
-use crate::payload::{Body, Schedule, Value};
+use crate::payload::{Body, Principal, Schedule, Value};
 use crate::settings::Classification;
 
 /// The resource kind of channel accounts, such as a mailbox or an SMS number.
@@ -91,6 +91,23 @@ pub struct OutboundStart {
     pub schedule: Option<Schedule>,
     /// A phone number or address at which the customer can be called back.
     pub callback: Option<String>,
+}
+
+/// A request from staff to continue an assigned conversation on another channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChannelChange {
+    /// The assigned or paused conversation. It must not be a call.
+    pub conversation: ConversationId,
+    /// The member of staff or the API key that makes the change.
+    pub by: Principal,
+    /// The new channel, such as `email`.
+    pub channel: Channel,
+    /// The account and address that later messages are sent to. The account must exist.
+    pub to: ChannelAddress,
+    /// The customer ID under which replies from the address arrive. It replaces the conversation's.
+    pub customer: CustomerId,
+    /// The attributes to set. A value of `None` removes the attribute.
+    pub attributes: BTreeMap<String, Option<Value>>,
 }
 
 /// A 64-bit hash of the ID that a channel provider assigned to a message. See [`provider_id`].

@@ -10,6 +10,7 @@ use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
 use crate::contacts::ContactUpdate;
 use crate::features::PushSubscription;
 use crate::files::{Blob, StoredFile};
+use crate::helpdesk::{Editor, Update};
 use crate::holds::HoldTarget;
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
@@ -38,7 +39,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
 /// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 6;
+pub const FORMAT: u16 = 7;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -223,7 +224,8 @@ pub enum Command {
         /// The agent's complete new settings. The name must be unique within the tenant.
         settings: AgentSettings,
     },
-    /// Deletes an agent. The agent must be offline and have no conversations.
+    /// Deletes an agent. The agent must be offline and have no live conversations. Their asynchronous conversations
+    /// return to their queues.
     RemoveAgent {
         /// The agent to delete.
         agent: AgentId,
@@ -386,7 +388,7 @@ pub enum Command {
     AssignManually {
         /// The open conversation to assign.
         conversation: ConversationId,
-        /// The new assignee, who must be connected and have capacity.
+        /// The new assignee, who must be connected and have capacity if the conversation is live.
         agent: AgentId,
         /// The supervisor or administrator who makes the assignment.
         by: Principal,
@@ -401,7 +403,8 @@ pub enum Command {
         presence: PresenceChange,
     },
     /// Signs an agent out immediately. If another agent is a conference participant in one of their active
-    /// conversations, that agent takes it over. Their other active conversations return to the front of their queues.
+    /// conversations, that agent takes it over. Their other live conversations return to the front of their queues.
+    /// Asynchronous conversations stay assigned.
     SignOut {
         /// The agent who signs out.
         agent: AgentId,
@@ -472,7 +475,7 @@ pub enum Command {
 
     // ---- decisions of the queue manager
     /// Offers a waiting conversation to the agent that the queue manager chose, or assigns it directly if the queue has
-    /// `auto_accept` enabled.
+    /// `auto_accept` enabled or the conversation is asynchronous.
     Offer {
         /// The waiting conversation to offer.
         conversation: ConversationId,
@@ -725,6 +728,8 @@ pub enum Command {
         name: String,
         /// The total size of the file in bytes, from 1 to [`crate::limits::FILE_MAX_BYTES`].
         bytes: u64,
+        /// Whether the file is internal, like a note. Only staff can upload or see such a file.
+        private: bool,
     },
     /// Appends the next chunk of data to a file upload.
     AppendFile {
@@ -875,6 +880,17 @@ pub enum Command {
         until: u64,
     },
 
+    // ---- saved views
+    /// Creates, replaces or deletes a shared view or one of an agent's personal views.
+    PutView {
+        /// The agent who makes the change. They own the view unless it is shared.
+        agent: AgentId,
+        /// The ID of the view.
+        view: crate::ids::ViewId,
+        /// The new definition, or `None` to delete the view.
+        saved: Option<crate::saved_views::SavedView>,
+    },
+
     // ---- bot handoff
     /// Hands a conversation off from a bot at the customer's request. From then on, only human agents are eligible for
     /// it.
@@ -983,6 +999,8 @@ pub enum Command {
     },
     /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
+    /// Continues a conversation on another channel.
+    ChangeChannel(Box<crate::channels::ChannelChange>),
 
     // ---- feature state
     /// Adds and removes a conversation's tags. Removals are applied first.
@@ -1017,6 +1035,36 @@ pub enum Command {
     Import(Box<Import>),
     /// Adds repeat contacts to the reports.
     CountRepeats(crate::repeats::RepeatBatch),
+
+    // ---- accounts
+    /// Copies from the cluster metadata whether an agent's account is disabled. A disabled agent's asynchronous
+    /// conversations return to their queues, and so do those that customers reopen later.
+    SetAgentDisabled {
+        /// The agent whose account changes.
+        agent: AgentId,
+        /// Whether the account is disabled.
+        disabled: bool,
+    },
+
+    // ---- help desk
+    /// Changes a conversation's status, assignee and other fields atomically.
+    UpdateConversation {
+        /// The conversation to change. It may be closed.
+        conversation: ConversationId,
+        /// The member of staff or API key that makes the change.
+        editor: Editor,
+        /// The changes to make.
+        update: Box<Update>,
+    },
+    /// Resolves `source` as a duplicate of `conversation`. Both keep their own transcripts.
+    MergeConversations {
+        /// The conversation that continues.
+        conversation: ConversationId,
+        /// The duplicate. Reopening it undoes the merge.
+        source: ConversationId,
+        /// The member of staff or API key that merges them.
+        editor: Editor,
+    },
 }
 
 impl Command {

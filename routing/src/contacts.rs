@@ -2,6 +2,9 @@
 //!
 //! The replicated state holds no contact data, so its size does not depend on the number of contacts. Each update is
 //! stored as a separate row, and a profile is built by replaying a customer's rows, oldest first.
+//!
+//! A company is stored in the same way under an ID from [`CustomerId::company`], so it is encrypted, indexed, backed up
+//! and erased like a contact.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +13,27 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::payload::{Principal, Value};
 use crate::verification::VerificationSource;
+
+/// The built-in field for the name of a contact or company.
+pub const NAME: &str = "name";
+/// The built-in field for a contact's job title.
+pub const JOB_TITLE: &str = "job_title";
+/// The built-in field for a contact's city or region.
+pub const LOCATION: &str = "location";
+/// The built-in field for notes on a contact or company.
+pub const NOTES: &str = "notes";
+/// The built-in field for the ID of a contact's company. An empty value keeps the contact out of every company.
+pub const COMPANY_ID: &str = "company_id";
+/// The text fields that every contact can have without a definition.
+pub const BUILT_IN_FIELDS: [&str; 5] = [NAME, JOB_TITLE, LOCATION, NOTES, COMPANY_ID];
+
+/// Returns the maximum size of the text in a contact field, in bytes.
+pub fn field_max_bytes(name: &str) -> usize {
+    match name {
+        NOTES => crate::limits::CONTACT_NOTES_MAX_BYTES,
+        _ => crate::limits::ATTRIBUTE_VALUE_MAX_BYTES,
+    }
+}
 
 /// A change to a customer's contact record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ pub use self::change::ConversationChange;
 use crate::command::{Author, Body, Due, Explanation, Principal, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead, StoredFile};
+use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
@@ -384,6 +385,11 @@ pub enum Event {
     },
     /// The repeat contact that followed this resolution was added to the reports.
     RepeatCounted(crate::repeats::MarkId),
+    /// An agent was deliberately given a conversation beyond their capacity, for example by a manual assignment.
+    CapacityWaived {
+        /// The agent whose load now exceeds their capacity.
+        agent: AgentId,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -507,6 +513,13 @@ pub enum EntryKind {
         media_type: String,
         /// The size of the file, in bytes.
         bytes: u64,
+        /// Whether the file is internal, like a note, and hidden from the customer.
+        private: bool,
+    },
+    /// Staff continued the conversation on another channel. This entry is hidden from the customer.
+    ChannelChanged {
+        /// The new channel.
+        channel: Channel,
     },
     /// A message could not be delivered to the customer or an external participant. This entry is hidden from the
     /// customer.
@@ -550,6 +563,22 @@ pub enum EntryKind {
         /// The current content of the redacted entry. It is not stored with this entry, so that a later redaction
         /// leaves no copy.
         replacement: Body,
+    },
+    /// A field of the conversation changed. This entry is hidden from the customer.
+    Updated {
+        /// The agent or API key that made the change, or `None` if a timer or a message caused it.
+        by: Option<Principal>,
+        /// The field and its new value.
+        change: FieldChange,
+    },
+    /// The conversation was merged with another one. This entry is hidden from the customer.
+    Merged {
+        /// The other conversation.
+        conversation: ConversationId,
+        /// The other conversation's number.
+        number: u64,
+        /// Whether the other conversation is the source or the target.
+        direction: MergeDirection,
     },
 }
 
@@ -613,6 +642,10 @@ impl EntryKind {
             | Self::Identified { .. }
             | Self::TookOver { .. }
             | Self::Sender { .. }
+            | Self::Updated { .. }
+            | Self::Merged { .. }
+            | Self::ChannelChanged { .. }
+            | Self::File { private: true, .. }
             | Self::Undelivered { .. } => false,
             Self::File { name, .. } if name == crate::files::ORIGINAL_EMAIL => false,
             Self::Message { author, .. } | Self::File { author, .. } => !matches!(author, Author::ThirdParty { .. }),
@@ -797,6 +830,53 @@ pub struct ConversationView {
     pub outcome: Option<CloseOutcome>,
     /// The total duration of all finished assignments, including wrap-up, in milliseconds.
     pub served_ms: u64,
+    /// The conversation's number within its tenant, starting at 1.
+    pub number: u64,
+    /// Whether the conversation needs work from staff.
+    pub status: ConversationStatus,
+    /// The phase that the customer is shown. It does not reveal offers, wrap-up or a snooze by staff.
+    pub customer_phase: Phase,
+    /// The agent who owns the conversation, also while it is snoozed or resolved. `None` while it is only offered.
+    pub assignee: Option<AgentId>,
+    /// The name of the team that is responsible for the conversation.
+    pub team: Option<String>,
+    /// Whether the conversation is a chat or a call, which rings. Email and messaging are asynchronous.
+    pub live: bool,
+    /// Whether staff marked the conversation as spam.
+    pub spam: bool,
+    /// The conversation that this one was merged into.
+    pub merged_into: Option<ConversationId>,
+    /// The conversations that were merged into this one, in ID order.
+    pub merged: Vec<ConversationId>,
+    /// The time of the last transcript entry or change of a field, in Unix milliseconds.
+    pub updated_at_ms: Millis,
+    /// Whether the customer's latest message is unanswered.
+    pub awaiting_reply: bool,
+    /// The latest time at which the snooze ends, in Unix milliseconds. `None` unless the status is snoozed.
+    pub snoozed_until_ms: Option<Millis>,
+    /// The agent who gave the conversation away and may still undo that, because its transcript has not grown since.
+    pub undo_by: Option<AgentId>,
+}
+
+impl ConversationView {
+    /// Returns the conversation's subject, if it has one.
+    pub fn subject(&self) -> Option<&str> {
+        match self.attributes.get(crate::channels::SUBJECT) {
+            Some(crate::command::Value::Text(subject)) if !subject.is_empty() => Some(subject),
+            _ => None,
+        }
+    }
+
+    /// Returns the conversation's custom fields as (name, value), sorted by name.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &crate::command::Value)> {
+        (self.attributes.iter()).filter_map(|(name, value)| Some((name.strip_prefix(FIELD_ATTRIBUTES)?, value)))
+    }
+
+    /// Returns whether any member of the queue may work on the conversation, because it is asynchronous and unassigned.
+    /// This excludes outbound messages that were never answered, which are closed without an outcome.
+    pub fn is_open_to_triage(&self) -> bool {
+        !self.live && self.assignee.is_none() && (self.phase != Phase::Closed || self.outcome.is_some())
+    }
 }
 
 /// A notification in an agent's personal event stream.

@@ -131,6 +131,7 @@ pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) 
     for reason in &why.withheld {
         said.push(
             match *reason {
+                "pick_only" => "The queue does not assign email and messaging automatically. An agent must pick it.",
                 "held" => "The customer has disconnected but keeps their position in the queue.",
                 "proposed" => "An offer is being sent to an agent.",
                 "refused" => "A recent attempt to offer the conversation failed and will be retried shortly.",

@@ -68,6 +68,8 @@ pub struct Upload {
     pub name: String,
     /// The total size of the file, in bytes.
     pub bytes: u64,
+    /// Whether the file is internal, like a note.
+    pub private: bool,
     /// The number of bytes received so far.
     pub received: u64,
     /// The time at which the upload last made progress, in Unix milliseconds.

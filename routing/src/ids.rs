@@ -163,6 +163,10 @@ id!(
     ObjectId, "obj", "archive object"
 );
 id!(
+    /// The ID of a saved view. Its text form starts with `view_`.
+    ViewId, "view", "saved view"
+);
+id!(
     /// The ID of an API key. Its text form starts with `key_`.
     ApiKeyId, "key", "API key"
 );
@@ -192,6 +196,15 @@ impl Channel {
     /// Returns whether this is the `voice` channel, whose conversations are spoken instead of written.
     pub fn is_spoken(&self) -> bool {
         self.0 == "voice"
+    }
+
+    /// Returns whether the name is that of email or a well-known messaging service. A conversation on any other channel
+    /// is asynchronous only while its customer is reached through a channel account.
+    pub fn is_asynchronous(&self) -> bool {
+        matches!(
+            self.0.as_str(),
+            "email" | "sms" | "whatsapp" | "line" | "telegram" | "messenger" | "slack"
+        )
     }
 }
 

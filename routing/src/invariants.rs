@@ -6,7 +6,7 @@
 //! | Letter | Invariant |
 //! |---|---|
 //! | C | A conversation has at most one assignee, who exists and is fenced by an epoch. Only available agents have offers. |
-//! | D | Each agent's load matches their conversations and is within their capacity, unless the capacity was lowered. |
+//! | D | Each agent's load matches their conversations and is within their capacity, unless it was lowered or waived. |
 //! | E | Transcripts and agent streams have no gaps, and no cursor points past the end. |
 //! | H | Derived indexes equal those that a replica would rebuild from a snapshot. |
 //! | I | Every phase has the timers that end it, and the queue manager receives every change. |
@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use crate::command::{Due, Timer};
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Phase};
+use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq, TenantId};
 use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};
@@ -79,6 +80,8 @@ pub struct History {
     /// The total number of times that a queue has changed from closed to open.
     openings: u64,
     owners: BTreeMap<ConversationId, Owner>,
+    /// The agents whose next change of load may exceed their capacity.
+    waived: BTreeSet<AgentId>,
     /// The offers that have been made to agents and have not yet ended.
     offers: BTreeSet<(ConversationId, AgentId, Epoch)>,
     routing: Arc<RoutingSettings>,
@@ -128,8 +131,11 @@ impl History {
             }
             Event::Supply(supply) => {
                 let before = self.supplies.insert(supply.agent, supply.clone());
-                raised_within_capacity(before.as_ref(), supply)?;
+                if !self.waived.remove(&supply.agent) {
+                    raised_within_capacity(before.as_ref(), supply)?;
+                }
             }
+            Event::CapacityWaived { agent } => _ = self.waived.insert(*agent),
             Event::SupplyEnded { agent } => {
                 self.items.remove(agent);
                 known(self.supplies.remove(agent).is_some(), agent)?;
@@ -173,7 +179,15 @@ impl History {
                 }
                 // A conversation that is snoozed without `keep_age` starts a new wait when it wakes.
                 let snoozed = matches!(&entry.kind, EntryKind::Scheduled { schedule } if !schedule.keep_age);
-                if snoozed || entry.kind == EntryKind::Reopened {
+                // A snooze by staff moves the start of the wait by its duration.
+                let shifted = matches!(
+                    entry.kind,
+                    EntryKind::Updated {
+                        change: FieldChange::SnoozedUntil(Some(_)),
+                        ..
+                    }
+                );
+                if snoozed || shifted || entry.kind == EntryKind::Reopened {
                     self.ages.remove(&entry.conversation);
                 }
             }

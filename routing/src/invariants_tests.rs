@@ -305,6 +305,7 @@ fn j_detects_changed_age() {
         rings: 0,
         selectors: Arc::from([]),
         awaits_opening: false,
+        awaits_pick: false,
         skipped_agent: None,
         offers: 0,
     };

@@ -169,6 +169,8 @@ pub const HOLDS_MAX: usize = 1_000;
 pub const CONTACT_UPDATES_MAX: usize = 1_000;
 /// The maximum number of profile fields that one contact update can change.
 pub const CUSTOMER_FIELDS_MAX: usize = 64;
+/// The maximum size of the notes on a contact or company, in bytes.
+pub const CONTACT_NOTES_MAX_BYTES: usize = 8 << 10;
 /// The maximum length of a customer's channel address, in bytes. It is the length limit of an email address.
 pub const ADDRESS_MAX_BYTES: usize = 254;
 /// The maximum size of one file attachment, in bytes (10 MiB).
@@ -219,6 +221,12 @@ pub const DECLINES_MAX: usize = 32;
 pub const EXTERNAL_PARTICIPANTS_MAX: usize = 8;
 /// The maximum number of tags per conversation.
 pub const TAGS_MAX: usize = 64;
+/// The maximum number of conversations that can be merged directly into one conversation.
+pub const MERGED_MAX: usize = 64;
+/// How long replies to a merged conversation are passed on to its target, in milliseconds.
+pub const MERGE_FORWARD_MS: u64 = 30 * 24 * 3_600_000;
+/// The maximum number of open conversations on one channel that can be assigned to an agent by hand.
+pub const ASSIGNED_MAX: usize = 10_000;
 /// The maximum number of distinct agents who can be mentioned in one conversation.
 pub const MENTIONED_AGENTS_MAX: usize = 64;
 /// The maximum length of a Web Push subscription's URL, in bytes.

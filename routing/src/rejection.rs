@@ -227,6 +227,9 @@ pub enum Rejection {
         /// The time of the rejected command, in Unix milliseconds.
         at_ms: u64,
     },
+    /// The conversation was assigned to another agent before the command arrived.
+    #[error("the conversation is already assigned to another agent")]
+    AlreadyAssigned,
 }
 
 impl Rejection {
@@ -270,6 +273,7 @@ impl Rejection {
             Self::WrongOffset { .. } => "wrong_offset",
             Self::QueueDeleted(_) => "queue_deleted",
             Self::LegalHold => "legal_hold",
+            Self::AlreadyAssigned => "already_assigned",
         }
     }
 }

@@ -6,7 +6,6 @@ mod classification;
 mod policy;
 mod queue;
 
-pub(crate) use agent::OTHER_CHANNEL;
 pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
 pub(crate) use policy::Replaced;
@@ -16,7 +15,7 @@ pub use policy::{
     RoutingSettings, WeeklyHours,
 };
 pub use queue::{
-    AssignmentMethod, AtClosing, ClosingAction, CrossQueueTerms, EscalateAction, EscalateWhen, Escalation, NoReply,
-    Order, QueueSettings, Relaxation, ReturnWhenFull, Ring, RingOpens, Rings, ShareRule, SkillChange, WhenClosed,
-    WhenFull, WrapUp,
+    AbsentAssignee, AssignmentMethod, AtClosing, ClosingAction, CrossQueueTerms, EscalateAction, EscalateWhen,
+    Escalation, NoReply, Order, QueueSettings, Relaxation, ReturnWhenFull, Ring, RingOpens, Rings, ShareRule,
+    SkillChange, WhenClosed, WhenFull, WrapUp,
 };

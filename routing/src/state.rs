@@ -413,6 +413,7 @@ fn decide(
         Command::PutSkill { skill, description } => put::skill(d, skill, description),
         Command::RemoveSkill { skill } => put::remove_skill(d, skill),
         Command::PutAgent { agent, settings } => put::agent(d, *agent, settings),
+        Command::SetAgentDisabled { agent, disabled } => conversation::assignment::set_disabled(d, *agent, *disabled),
         Command::RemoveAgent { agent } => put::remove_agent(d, *agent),
         Command::PutRules { rules, fallback } => put::rules(d, rules, fallback.as_ref()),
 
@@ -635,7 +636,8 @@ fn decide(
             by,
             name,
             bytes,
-        } => files::begin(d, *file, *conversation, by, (name, *bytes)),
+            private,
+        } => files::begin(d, *file, *conversation, by, (name, *bytes), *private),
         Command::AppendFile { file, offset, content } => files::append(d, *file, *offset, content),
         Command::FinishFile {
             file,
@@ -673,6 +675,7 @@ fn decide(
             body,
             recipients,
         } => mentions::mention(d, *conversation, *agent, (body, recipients)),
+        Command::PutView { agent, view, saved } => platform::saved_views::put(d, *agent, *view, saved.as_ref()),
         Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
         Command::RequestHuman { conversation } => handoff::request(d, *conversation),
         Command::ReceiveMessage {
@@ -726,8 +729,19 @@ fn decide(
             conversation,
             subscription,
         } => features::set_push_subscription(d, *conversation, subscription.as_ref()),
+        Command::UpdateConversation {
+            conversation,
+            editor,
+            update,
+        } => conversation::update::update(d, *conversation, editor, update),
+        Command::MergeConversations {
+            conversation,
+            source,
+            editor,
+        } => conversation::merge::merge(d, *conversation, *source, editor),
         Command::ApplyTurn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
+        Command::ChangeChannel(change) => platform::channel_change::change(d, change),
         Command::UpdateDelivery { sent, status } => inbound::update_delivery_status(d, sent, status),
         Command::BeginOutbound {
             to,

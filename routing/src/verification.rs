@@ -71,6 +71,11 @@ pub struct SenderClaim {
 
 const VISITOR_PREFIX: &str = "visitor-";
 const VISITOR_DIGITS: usize = 20;
+const CONTACT_PREFIX: &str = "contact-";
+const COMPANY_PREFIX: &str = "company-";
+/// A company's ID is stored in contact fields, where a redaction rule could mistake digits for a phone or card number.
+const RECORD_ALPHABET: &[u8; 16] = b"bcdfghjkmnpqrstv";
+const RECORD_LETTERS: usize = 20;
 const UNVERIFIED_PREFIX: &str = "unverified:";
 /// The channels whose name is a reserved prefix. All others share [`CHANNEL_PREFIX`], so that a new channel never
 /// collides with a tenant's own IDs, such as `user:42`.
@@ -88,6 +93,36 @@ impl CustomerId {
     /// Returns the ID of an anonymous widget visitor, made of the highest 80 bits of `random`.
     pub fn visitor(random: u128) -> Self {
         Self(format!("{VISITOR_PREFIX}{:020x}", random >> 48))
+    }
+
+    /// Returns the ID of a contact that staff create, made of the lowest 80 bits of `random`.
+    pub fn contact(random: u128) -> Self {
+        Self::record(CONTACT_PREFIX, random)
+    }
+
+    /// Returns the ID of a company, made of the lowest 80 bits of `random`. See [`crate::contacts`].
+    pub fn company(random: u128) -> Self {
+        Self::record(COMPANY_PREFIX, random)
+    }
+
+    fn record(prefix: &str, random: u128) -> Self {
+        let letter = |at: usize| char::from(RECORD_ALPHABET[((random >> (4 * at)) & 15) as usize]);
+        Self(prefix.chars().chain((0..RECORD_LETTERS).map(letter)).collect())
+    }
+
+    fn is_record(&self, prefix: &str) -> bool {
+        let letters = self.0.strip_prefix(prefix).unwrap_or_default();
+        letters.len() == RECORD_LETTERS && letters.bytes().all(|letter| RECORD_ALPHABET.contains(&letter))
+    }
+
+    /// Returns whether this ID comes from [`Self::contact`]. No token can have such an ID.
+    pub fn is_staff_created(&self) -> bool {
+        self.is_record(CONTACT_PREFIX)
+    }
+
+    /// Returns whether this ID comes from [`Self::company`]. No token or conversation can have such an ID.
+    pub fn is_company(&self) -> bool {
+        self.is_record(COMPANY_PREFIX)
     }
 
     /// Returns the ID for a verified address that no contact has, such as `sms:+819012345678` or `channel:line:U1`.
@@ -151,6 +186,8 @@ mod tests {
             }
         }
         assert!(CustomerId::visitor(0).is_visitor() && CustomerId::visitor(u128::MAX).is_visitor());
+        assert!(CustomerId::contact(7).is_staff_created() && CustomerId::company(u128::MAX).is_company());
+        assert!(!CustomerId::contact(7).is_company() && !CustomerId("company-42".to_owned()).is_company());
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub struct Demand {
     pub offers: u64,
     /// Whether the conversation arrived outside business hours and cannot be offered until its queue opens.
     pub awaits_opening: bool,
+    /// Whether the conversation is never assigned automatically, because it is asynchronous and its queue is pick-only.
+    pub awaits_pick: bool,
     /// The conversation's preferred agent, if they were passed over because they could not take it in time.
     pub skipped_agent: Option<AgentId>,
 }

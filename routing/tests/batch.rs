@@ -119,6 +119,7 @@ fn demand(n: usize, wish: &Wish, one_channel: bool) -> Demand {
         rings: 0,
         offers: 0,
         awaits_opening: false,
+        awaits_pick: false,
         skipped_agent: None,
     }
 }

@@ -351,6 +351,7 @@ impl World {
                     selectors: selectors(shape.since),
                     offers: self.arrivals % 3,
                     awaits_opening: false,
+                    awaits_pick: false,
                     skipped_agent: None,
                 };
                 self.commit(vec![Event::Demand(demand)]);

@@ -91,6 +91,7 @@ fn demand(n: u64, priority: u8, since_ms: u64) -> Demand {
         rings: 0,
         offers: 0,
         awaits_opening: false,
+        awaits_pick: false,
         skipped_agent: None,
     }
 }

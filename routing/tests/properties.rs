@@ -58,6 +58,8 @@ struct World {
     /// Decisions whose reported outcome still awaits confirmation. A decision is confirmed when its events arrive or
     /// the queue manager catches up with the log.
     settled: Vec<Flight>,
+    /// Whether staff update and merge conversations. The reference model of the KPIs does not cover these commands.
+    triages: bool,
 }
 
 impl World {
@@ -75,6 +77,7 @@ impl World {
             unheard: VecDeque::new(),
             flights: Vec::new(),
             settled: Vec::new(),
+            triages: false,
         };
         world
             .apply(Command::PutTenant { name: "t".into() }, None)
@@ -113,7 +116,9 @@ impl World {
             );
         }
         let told: Vec<Event> = events.iter().map(|told| told.event.clone()).collect();
-        self.report.hear(self.now_ms, &told);
+        if !self.triages {
+            self.report.hear(self.now_ms, &told);
+        }
         for TenantEvent { event, .. } in events {
             if let Event::ReportClosed { key, metrics } = &event {
                 self.left.entry(key.clone()).or_default().add(metrics);
@@ -276,6 +281,14 @@ impl World {
             TestStep::FailOver => self.fail_over(),
             TestStep::Do(act, who) => {
                 if let Some(command) = act.command(self.tenant(), self.log.len(), self.now_ms) {
+                    if !self.triages
+                        && matches!(
+                            command,
+                            Command::UpdateConversation { .. } | Command::MergeConversations { .. }
+                        )
+                    {
+                        return;
+                    }
                     let key = who.map(|instance| IdempotencyKey {
                         principal: Principal::Admin("p".into()),
                         instance: 1,
@@ -440,6 +453,16 @@ proptest! {
         world.quiet();
         world.close_quarter();
         world.kpis();
+        world.replay();
+    }
+
+    #[test]
+    fn invariants_hold_with_updates_and_merges(steps in prop::collection::vec(test_step(), 1..200)) {
+        let mut world = World { triages: true, ..World::new() };
+        for step in &steps {
+            world.step(step);
+        }
+        world.quiet();
         world.replay();
     }
 }

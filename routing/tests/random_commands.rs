@@ -33,7 +33,7 @@ fn epoch() -> impl Strategy<Value = Epoch> {
     (0u64..6).prop_map(Epoch)
 }
 fn channel() -> impl Strategy<Value = Channel> {
-    prop_oneof![4 => Just("chat"), 1 => Just("voice")].prop_map(|name| Channel(name.to_owned()))
+    prop_oneof![4 => Just("chat"), 1 => Just("voice"), 1 => Just("email")].prop_map(|name| Channel(name.to_owned()))
 }
 fn body() -> impl Strategy<Value = Body> {
     "[a-z]{0,6}".prop_map(|text| Body {
@@ -342,7 +342,7 @@ fn step() -> impl Strategy<Value = Step> {
             number,
         }
     });
-    let command = prop_oneof![1 => setting(), 6 => of_conversation(), 8 => of_agent(), 4 => parts::command()];
+    let command = prop_oneof![1 => setting(), 6 => of_conversation(), 8 => of_agent(), 4 => parts::command(), 3 => parts::triage()];
     prop_oneof![
         16 => (command, proptest::option::weighted(0.3, key)).prop_map(|(command, key)| Step::Do(command, key)),
         6 => (0usize..20).prop_map(Step::Fire),

@@ -21,6 +21,8 @@ mod runner;
 mod settings;
 #[path = "script/trace.rs"]
 mod trace;
+#[path = "script/triage.rs"]
+mod triage;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,17 +1,21 @@
 //! The checks that make up `cargo xtask test` and each suite. Checks start in the order given, so the longest come first.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
 use crate::Workspace;
 use crate::runner::{Check, Load, Step};
-use crate::tools::Prerequisite::{self, AdvisoryDatabase, Conda, Debian, Extracted, Npm, Program, PyPi, Root};
+use crate::tools::Prerequisite::{
+    self, AdvisoryDatabase, Conda, Debian, Extracted, Npm, Program, PyPi, Root, WebPackages,
+};
 
-const CHROMIUM: Prerequisite = Debian("chromium", "chromium fonts-noto-cjk");
+const CHROMIUM: Prerequisite = Debian("chromium-headless-shell", "chromium-headless-shell fonts-noto-cjk");
+const FULL_CHROMIUM: Prerequisite = Debian("chromium", "chromium fonts-noto-cjk");
 const CURL: Prerequisite = Debian("curl", "curl");
 const FAKETIME: Prerequisite = Debian("faketime", "faketime");
-const NODE: Prerequisite = Program("node", "Node.js 20 or later");
+const NODE: Prerequisite = Program("node", "Node.js 20.19 or later");
 const OPENSSL: Prerequisite = Debian("openssl", "openssl");
 const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
 const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
@@ -21,7 +25,6 @@ const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
 const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
 const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
 const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
-const AXE: Prerequisite = Npm("axe-core@4.14.1");
 /// The prerequisites of checks that use network namespaces, loop devices and fake clocks.
 const LAB: &[Prerequisite] = &[
     Root,
@@ -45,7 +48,9 @@ pub(crate) enum Suite {
     KnownBugs,
     /// Run the Raft, transport and routing simulations and the property tests, and compare results with queueing theory
     Simulation,
-    /// Test the web pages in Chromium
+    /// Type-check, lint and unit-test the web application, with API types from a running node
+    Web,
+    /// Test the web application, the widget and the consoles in Chromium, and the basics in Firefox
     Browser,
     /// Test email, messaging, SMS, bots, translation and voice against real servers and official SDKs
     Channels,
@@ -95,6 +100,7 @@ impl Suite {
             Self::Failover => suites.failover(),
             Self::KnownBugs => suites.known_bugs(),
             Self::Simulation => suites.simulation(),
+            Self::Web => suites.web(),
             Self::Browser => suites.browser(),
             Self::Channels => suites.channels(),
             Self::Integrations => suites.integrations(),
@@ -183,6 +189,21 @@ fn opensearch() -> Check {
         .load(Load::Exclusive)
 }
 
+/// Returns the sorted paths of the Playwright test files under `directory`, relative to it and without `.spec.ts`.
+fn spec_names(directory: &Path) -> Vec<String> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory).expect("the browser tests exist").flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if let Some(stem) = name.strip_suffix(".spec.ts") {
+            names.push(stem.to_owned());
+        } else if entry.path().is_dir() {
+            names.extend(spec_names(&entry.path()).iter().map(|inner| format!("{name}/{inner}")));
+        }
+    }
+    names.sort();
+    names
+}
+
 struct Suites<'a> {
     workspace: &'a Workspace,
     seed: u32,
@@ -206,7 +227,8 @@ impl Suites<'_> {
         );
         [
             vec![self.harness("chaos", "smoke")],
-            pick(self.browser(), &["administrator", "tasks", "widget"]),
+            vec![self.playwright("browser", "--grep @smoke")],
+            self.web(),
             pick(self.channels(), &["mail", "sms"]),
             pick(self.storage(), &["power-cuts"]),
             pick(self.ops(), &["alerts", "kubernetes"]),
@@ -285,24 +307,30 @@ impl Suites<'_> {
         ]
     }
 
+    fn web(&self) -> Vec<Check> {
+        let steps = ["generate", "typecheck", "lint", "test"].map(|script| self.npm_script(script));
+        let check = Check::new("web", steps).after(build_binaries());
+        vec![check.needs(&[NODE, WebPackages])]
+    }
+
+    /// Returns a check for each Playwright test file, so that a new file runs without being listed here.
     fn browser(&self) -> Vec<Check> {
-        let page = |name| {
-            let script = Step::new(&format!("node chaos-tests/browser/{name}.mjs"));
-            self.with_binary(name, script).needs(&[NODE, CHROMIUM, AXE])
+        let directory = self.workspace.0.workspace_root.join("node/web/e2e");
+        let check = |name: String| {
+            let check = self.playwright(&name, &format!("e2e/{name}.spec.ts"));
+            match name.as_str() {
+                "calls" => check.needs(&[FULL_CHROMIUM, Debian("turnserver", "coturn")]),
+                "failover" => check.load(Load::Exclusive),
+                "away" | "install" | "widget/push" => check.needs(&[FULL_CHROMIUM]),
+                "consoles/supervisor" => check.needs(&[FAKETIME]),
+                "firefox" => check.needs(&[Debian("firefox-esr", "firefox-esr")]),
+                "guides/first-chat" => check.needs(&[PYTHON]),
+                _ => check,
+            }
         };
-        let mut checks = vec![
-            page("accounts").needs(&[Root, Debian("postfix", "postfix")]),
-            page("away"),
-            page("supervisor").needs(&[FAKETIME]),
-            page("first-chat").needs(&[CURL, PYTHON]),
-            page("login").needs(&[Npm("oidc-provider@9.16.1")]),
-            page("notify").needs(&[Npm("web-push-testing@1.2.2")]),
-        ];
-        let others = "administrator tasks widget drafts visit company bots practice languages surveys joined transcript quotes dates";
-        checks.extend(others.split(' ').map(page));
-        let playwright = [Npm("playwright-core@1.64.1")];
-        checks.push(page("two-tabs").needs(&playwright).load(Load::Exclusive));
-        checks
+        let names = spec_names(directory.as_std_path()).into_iter();
+        // The `voice` check of the channels suite runs the softphone test, which needs a phone system.
+        names.filter(|name| name != "softphone").map(check).collect()
     }
 
     fn channels(&self) -> Vec<Check> {
@@ -328,7 +356,7 @@ impl Suites<'_> {
             // It judges audio by the tones that arrive, in real time.
             self.counterpart("voice")
                 .needs(&voice)
-                .needs(&[NODE, CHROMIUM, AXE])
+                .needs(&[NODE, FULL_CHROMIUM, WebPackages])
                 .load(Load::Exclusive),
             self.counterpart("messaging").needs(&messaging).needs(&[NODE]),
             self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, PyPi("mcp==2.4.1")]),
@@ -430,9 +458,8 @@ impl Suites<'_> {
             self.with_binary(name, script).needs(&[PYTHON, OPENSSL])
         };
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials";
-        let browser = self.with_binary("workspace", Step::new("node chaos-tests/browser/security.mjs"));
         let checks = topics.split(' ').map(topic);
-        checks.chain([browser.needs(&[NODE, CHROMIUM, AXE])]).collect()
+        checks.chain([self.playwright("pages", "e2e/security/")]).collect()
     }
 
     fn ops(&self) -> Vec<Check> {
@@ -555,6 +582,22 @@ impl Suites<'_> {
             Check::new("search", search).needs(SITE_TOOLS),
         ];
         checks.map(|check| check.load(Load::Background)).into()
+    }
+
+    /// Returns a step that runs a script of `node/web/package.json` against the debug build of `kaiwa`.
+    fn npm_script(&self, script: &str) -> Step {
+        Step::new(&format!("npm run --silent --prefix node/web {script} --"))
+            .env("KAIWA_BIN", self.workspace.target("debug/kaiwa").display())
+    }
+
+    /// Returns a check that runs `playwright test <arguments>`.
+    fn playwright(&self, name: &str, arguments: &str) -> Check {
+        // Playwright empties its output directory, so parallel checks cannot share one.
+        let output = self.workspace.target("playwright").join(name.replace('/', "-"));
+        let run = self.npm_script("e2e").args(arguments.split(' '));
+        Check::new(name, [run.args(["--output"]).path(output)])
+            .after(build_binaries())
+            .needs(&[NODE, CHROMIUM, CURL, WebPackages])
     }
 
     /// Returns a check that runs `kaiwa-chaos <arguments>`.

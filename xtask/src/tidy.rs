@@ -48,10 +48,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),
     ("local-cluster", "cluster protocol routing"),
-    (
-        "demo",
-        "client cluster gateway local-cluster policy protocol routing runtime",
-    ),
+    ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (
         "kaiwa",
         "analytics api archive bridge demo engine gateway replay server",
@@ -86,7 +83,7 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     // Lifecycle transitions call each other: for example, starting a conversation can close it.
     (
         "routing",
-        "state::conversation::{close, deferred_admission, escalate, idle, message, offer, participants, resume, snooze, start, transfer, transfer_exclusion}",
+        "state::conversation::{assignment, asynchronous, close, deferred_admission, escalate, idle, merge, message, offer, participants, resume, snooze, start, status, transfer, transfer_exclusion, update}",
     ),
 ];
 
@@ -146,7 +143,11 @@ fn root() -> PathBuf {
 fn sources(under: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(under).into_iter().flatten().flatten() {
         let path = entry.path();
-        if path.is_dir() && path.file_name().is_some_and(|name| name != "target") {
+        if path.is_dir()
+            && path
+                .file_name()
+                .is_some_and(|name| name != "target" && name != "node_modules")
+        {
             sources(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             found.push(path);
@@ -194,6 +195,13 @@ fn every_ignored_test_names_its_suite() {
         found.extend(unexplained.map(|line| format!("{}: {line}", file.display())));
     }
     assert!(found.is_empty(), "{found:#?}");
+}
+
+/// A download address would tie every build to the registry or mirror that was used to update the lock file.
+#[test]
+fn the_npm_lock_file_has_no_download_addresses() {
+    let lock = fs::read_to_string(root().join("node/web/package-lock.json")).expect("the lock file exists");
+    assert_eq!(lock.lines().find(|line| line.contains(r#""resolved":"#)), None);
 }
 
 fn short_name(package: &str) -> &str {

@@ -1,6 +1,7 @@
 //! Installs and detects the prerequisites of checks.
 //!
-//! Debian packages are installed system-wide, which requires root. Everything else goes into `target/tools`.
+//! Debian packages are installed system-wide, which requires root. The web application's packages go into
+//! `node/web/node_modules`. Everything else goes into `target/tools`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -33,6 +34,8 @@ pub(crate) enum Prerequisite {
     PyPi(&'static str),
     /// Pinned npm packages, separated by spaces.
     Npm(&'static str),
+    /// The packages of `node/web/package.json`, including its development dependencies.
+    WebPackages,
     /// The RustSec advisory database, stored where cargo-deny expects it.
     AdvisoryDatabase,
 }
@@ -114,6 +117,14 @@ impl Installer<'_> {
                 let npm = Step::new("npm install --no-audit --no-fund --ignore-scripts --prefer-offline --prefix");
                 self.output(&npm.path(tools).args(packages.split(' ')))
                     .with_context(|| format!("the npm packages {packages}"))?;
+            }
+            Prerequisite::WebPackages => {
+                // `npm ci` deletes `node_modules` first. `npm ls` fails if a pinned version is not installed.
+                let npm =
+                    |command: &str| self.output(&Step::new(&format!("npm {command} --prefix node/web --include=dev")));
+                npm("ls")
+                    .or_else(|_| npm("ci --prefer-offline"))
+                    .context("the npm packages of node/web")?;
             }
             Prerequisite::AdvisoryDatabase => {
                 // An earlier copy is used when the machine is offline.

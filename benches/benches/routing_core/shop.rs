@@ -358,6 +358,7 @@ impl ContactCenter {
             },
             selectors: Arc::clone(if somewhere { &self.not_here } else { &self.anybody }),
             awaits_opening: false,
+            awaits_pick: false,
             skipped_agent: None,
             offers: 0,
         }

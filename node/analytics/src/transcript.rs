@@ -3,6 +3,7 @@
 use engine::query::ConversationFact;
 use routing::command::{Author, Principal};
 use routing::event::{EntryKind, UnassignReason};
+use routing::helpdesk::FieldChange;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, Seq};
 
 /// A message, note, whisper or file.
@@ -58,7 +59,9 @@ pub(crate) fn messages(fact: ConversationFact) -> Vec<Message> {
     for (entry, characters) in fact.entries {
         let (kind, (author, agent), file_bytes) = match &entry.kind {
             EntryKind::Message { author, .. } => ("message", role_of(author), None),
-            EntryKind::File { author, bytes, .. } => ("file", role_of(author), Some(*bytes)),
+            EntryKind::File {
+                author, bytes, private, ..
+            } => (if *private { "note" } else { "file" }, role_of(author), Some(*bytes)),
             EntryKind::Note { by, .. } => {
                 let agent = agent_of(by);
                 ("note", (if agent.is_some() { "agent" } else { "system" }, agent), None)
@@ -88,8 +91,16 @@ pub(crate) fn segments(fact: ConversationFact) -> Vec<Segment> {
             EntryKind::Left { reason, .. } => Some(reason.clone()),
             EntryKind::Closed { .. } => Some(UnassignReason::Closed),
             EntryKind::Joined { .. } | EntryKind::TookOver { .. } => Some(UnassignReason::Transferred),
-            EntryKind::Resumed => None,
-            EntryKind::Paused => {
+            EntryKind::Resumed
+            | EntryKind::Updated {
+                change: FieldChange::SnoozedUntil(None),
+                ..
+            } => None,
+            EntryKind::Paused
+            | EntryKind::Updated {
+                change: FieldChange::SnoozedUntil(Some(_)),
+                ..
+            } => {
                 paused_at_ms = paused_at_ms.or(Some(entry.at_ms));
                 continue;
             }

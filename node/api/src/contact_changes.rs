@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine::service::companies::visible_company;
 use engine::service::privacy::{conversations_of, must_not_be_held};
 use engine::service::scope::{check_contact, served_queues};
 use engine::{AppState, query};
 use protocol::access::Identity;
-use routing::contacts::ContactUpdate;
+use routing::command::Value;
+use routing::contacts::{COMPANY_ID, ContactUpdate};
 use routing::holds::HoldTarget;
 use routing::ids::CustomerId;
 use runtime::problem::Problem;
@@ -18,6 +20,7 @@ pub(crate) async fn authorize(
     updates: &[(CustomerId, ContactUpdate)],
 ) -> Result<(), Problem> {
     check_visibility(state, identity, updates).await?;
+    check_companies(state, identity, updates).await?;
     let mut restructured = BTreeSet::new();
     for (customer, update) in updates {
         match update {
@@ -47,6 +50,31 @@ pub(crate) async fn authorize(
     }
     let targets: Vec<HoldTarget> = ids.into_iter().map(HoldTarget::Contact).collect();
     must_not_be_held(state, identity.tenant, &targets).await
+}
+
+/// Checks that no update changes a company, and that contacts join only companies that the caller sees.
+pub(crate) async fn check_companies(
+    state: &AppState,
+    identity: &Identity,
+    updates: &[(CustomerId, ContactUpdate)],
+) -> Result<(), Problem> {
+    let mut checked = BTreeSet::new();
+    for (customer, update) in updates {
+        if customer.is_company() {
+            return Err(Problem::not_found(
+                "unknown_customer",
+                "this is the ID of a company, not of a contact",
+            ));
+        }
+        if let ContactUpdate::Fields(fields) = update
+            && let Some(Some(Value::Text(company))) = fields.get(COMPANY_ID)
+            && !company.is_empty()
+            && checked.insert(company)
+        {
+            visible_company(state, identity, company).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns all IDs of the contact that `customer` belongs to.

@@ -2,30 +2,22 @@
 
 use engine::http::input::{optional_integer, page_limit};
 use engine::query::{
-    self, AssigneeFilter, ConversationFilter, Direction, FoundConversations, SearchCriteria, Sort, SortKey, TimeBounds,
-    is_full,
+    self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
 };
-use engine::service::scope::search_scope;
+use engine::service::companies::member_ids;
+use engine::service::scope::{open_scope, search_scope};
 use engine::{AppState, Reply};
-use protocol::access::{Action, Identity};
-use protocol::conversation::ConversationPage;
+use protocol::access::{Action, Identity, Permission};
+use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::{PAGE_MAX, SEARCH_TEXT_MAX_CHARS};
-use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
+use routing::limits::PRIORITY_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use utoipa::{IntoParams, ToSchema};
 
-/// The phases that the status `open` stands for.
-const OPEN: [Phase; 6] = [
-    Phase::Waiting,
-    Phase::Offered,
-    Phase::Assigned,
-    Phase::Paused,
-    Phase::WrapUp,
-    Phase::Scheduled,
-];
 /// The maximum number of tags in a filter.
 const TAGS_MAX: usize = 20;
 
@@ -62,19 +54,36 @@ pub enum SortOrder {
 pub struct ConversationListParams {
     /// Words that must all occur in the conversation's messages, notes, file names, attributes or tags. Put a phrase in
     /// double quotes, and end a prefix with `*`. Case, accents and character width are ignored.
+    /// Words also match the contact's name, addresses and fields, and `#123` matches the conversation's number.
     #[param(max_length = 200)]
     pub text: Option<String>,
-    /// A comma-separated list of phases. `open` stands for all phases except `closed`.
-    #[param(
-        pattern = "^(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed)(,(open|waiting|offered|assigned|paused|wrap_up|scheduled|closed))*$"
-    )]
+    /// A comma-separated list of statuses.
+    #[param(pattern = "^(open|pending|snoozed|resolved)(,(open|pending|snoozed|resolved))*$")]
     pub status: Option<String>,
-    /// An agent ID, `me` or `none`. A closed conversation matches its last assignee.
+    /// A comma-separated list of routing phases.
+    #[param(
+        pattern = "^(waiting|offered|assigned|paused|wrap_up|scheduled|closed)(,(waiting|offered|assigned|paused|wrap_up|scheduled|closed))*$"
+    )]
+    pub phase: Option<String>,
+    /// The conversation's number.
+    #[serde(deserialize_with = "optional_integer")]
+    pub number: Option<u64>,
+    /// Set to `me` for the conversations in which you were mentioned.
+    #[param(pattern = "^me$")]
+    pub mentioned: Option<String>,
+    /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.
+    pub spam: Option<bool>,
+    /// The lowest priority to include, from 0 to 9.
+    #[param(maximum = 9)]
+    pub priority_min: Option<u8>,
+    /// A company's ID. Returns the conversations of its contacts. Requires `contacts:read`.
+    pub company: Option<String>,
+    /// An agent ID, `me` or `none`. An offer does not count, and a resolved conversation keeps its assignee.
     #[param(pattern = "^(me|none|agt_[0-9a-zA-Z]+)$")]
     pub assignee: Option<String>,
-    /// Returns the open conversations in which this agent is involved in any role. It can be combined only with `status`.
+    /// Returns the open conversations in which this agent is involved in any role. It excludes `text` and `company`.
     pub agent: Option<AgentId>,
-    /// The name of a team. Returns the conversations in its queues and those assigned to its members.
+    /// The name of a team. A conversation without a team belongs to the teams of its queue and its assignee.
     pub team: Option<String>,
     /// The conversation's current or last queue.
     pub queue: Option<QueueId>,
@@ -82,7 +91,7 @@ pub struct ConversationListParams {
     pub channel: Option<String>,
     /// A comma-separated list of tags, all of which the conversation must have.
     pub tag: Option<String>,
-    /// An attribute and its exact value, as `name:value`.
+    /// A custom field or attribute and its exact value, as `name:value`.
     #[param(pattern = ":")]
     pub field: Option<String>,
     /// The conversation's disposition code.
@@ -119,6 +128,8 @@ pub struct ConversationListParams {
     /// returns at most 50.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
+    /// Whether a list includes `total`. Defaults to `true`. A list of many resolved conversations is faster without it.
+    pub count: Option<bool>,
 }
 
 fn bad_parameter(detail: impl Into<String>) -> Problem {
@@ -144,12 +155,24 @@ pub(crate) fn field_filter(field: Option<&str>) -> Result<Vec<(String, String)>,
     }
 }
 
+/// Parses a comma-separated list of enumerated values.
+fn enum_list<T: DeserializeOwned + Ord>(parameter: &str, list: Option<&str>) -> Result<Vec<T>, Problem> {
+    let names = list.into_iter().flat_map(|list| list.split(','));
+    let values: Result<Vec<T>, ValueError> = names.map(|name| T::deserialize(StrDeserializer::new(name))).collect();
+    let mut values =
+        values.map_err(|error| bad_parameter(format!("`{parameter}` is invalid: {:.200}", error.to_string())))?;
+    values.sort_unstable();
+    values.dedup();
+    Ok(values)
+}
+
 impl ConversationListParams {
     /// Returns only the pagination parameters.
     fn paging(&self) -> Self {
         Self {
             cursor: self.cursor.clone(),
             limit: self.limit,
+            count: self.count,
             ..Self::default()
         }
     }
@@ -159,24 +182,20 @@ impl ConversationListParams {
         *self != self.paging()
     }
 
-    /// Returns the cursor of a list that does not use the index.
+    /// Returns the cursor of a customer's list.
     pub(crate) fn id_cursor(&self) -> Result<Option<ConversationId>, Problem> {
         let cursor = self.cursor.as_deref().map(str::parse::<ConversationId>).transpose();
         cursor.map_err(|_| bad_parameter("`cursor` must be the `next_cursor` value of the previous page"))
     }
 
-    fn phases(&self) -> Result<Vec<Phase>, Problem> {
-        let mut phases = Vec::new();
-        for name in self.status.iter().flat_map(|status| status.split(',')) {
-            match Phase::deserialize(StrDeserializer::<ValueError>::new(name)) {
-                Ok(phase) => phases.push(phase),
-                Err(_) if name == "open" => phases.extend(OPEN),
-                Err(_) => return Err(bad_parameter("`status` must list `open` or phases of conversations")),
-            }
+    fn mentioned(&self, identity: &Identity) -> Result<Option<AgentId>, Problem> {
+        match (self.mentioned.as_deref(), identity.agent()) {
+            (None, _) => Ok(None),
+            (Some("me"), Some(agent)) => Ok(Some(agent)),
+            _ => Err(bad_parameter(
+                "`mentioned` must be `me`, and needs a person's credential",
+            )),
         }
-        phases.sort_unstable();
-        phases.dedup();
-        Ok(phases)
     }
 
     fn assignee(&self, identity: &Identity) -> Result<Option<AssigneeFilter>, Problem> {
@@ -191,7 +210,25 @@ impl ConversationListParams {
         Ok(Some(AssigneeFilter::Agent(agent)))
     }
 
-    fn criteria(&self, identity: &Identity) -> Result<SearchCriteria, Problem> {
+    /// Validates the filters other than `text`, and resolves `me` and `company`.
+    pub(crate) async fn criteria(&self, state: &AppState, identity: &Identity) -> Result<SearchCriteria, Problem> {
+        if self.agent.is_some() && (self.text.is_some() || self.company.is_some()) {
+            return Err(bad_parameter(
+                "`agent` cannot be combined with `text` or `company`; use `assignee` instead",
+            ));
+        }
+        if self.priority_min > Some(PRIORITY_MAX) {
+            return Err(bad_parameter(format!(
+                "`priority_min` must be from 0 to {PRIORITY_MAX}"
+            )));
+        }
+        let customers = match &self.company {
+            Some(company) => {
+                identity.require(Permission::ContactsRead)?;
+                Some(member_ids(state, identity, company).await?)
+            }
+            None => None,
+        };
         let tags = self.tag.iter().flat_map(|tags| tags.split(','));
         let tags: Vec<String> = tags.map(str::to_owned).collect();
         if tags.len() > TAGS_MAX {
@@ -199,7 +236,14 @@ impl ConversationListParams {
         }
         let bounds = |from_ms, until_ms| TimeBounds { from_ms, until_ms };
         Ok(SearchCriteria {
-            phases: self.phases()?,
+            statuses: enum_list("status", self.status.as_deref())?,
+            phases: enum_list("phase", self.phase.as_deref())?,
+            number: self.number,
+            agent: self.agent,
+            mentioned: self.mentioned(identity)?,
+            spam: self.spam.or(self.number.is_none().then_some(false)),
+            priority_min: self.priority_min,
+            customers,
             assignee: self.assignee(identity)?,
             team: self.team.clone(),
             queue: self.queue,
@@ -229,31 +273,20 @@ impl ConversationListParams {
             },
         }
     }
+}
 
-    /// Returns the agent whose open conversations are all that is requested, if there is one.
-    fn single_agent(&self, identity: &Identity) -> Result<Option<AgentId>, Problem> {
-        if !self.has_filters() {
-            return Ok(identity.agent().filter(|_| !identity.has_authority(Action::Read)));
-        }
-        let simple = Self {
-            status: self.status.clone(),
-            agent: self.agent,
-            assignee: self.assignee.clone().filter(|_| self.agent.is_none()),
-            ..self.paging()
-        };
-        if *self != simple {
-            return Ok(None);
-        }
-        let phases = self.phases()?;
-        let is_open = !phases.is_empty() && !phases.contains(&Phase::Closed);
-        Ok(match self.assignee(identity)? {
-            Some(AssigneeFilter::Agent(agent)) if is_open => Some(agent),
-            _ => self.agent,
-        })
+/// Adds the details that lists show to a conversation.
+pub(crate) fn with_summary(conversation: Conversation, summary: RowSummary) -> Conversation {
+    Conversation {
+        contact_name: summary.contact_name,
+        preview: summary.preview,
+        unread: Some(summary.unread),
+        ..conversation
     }
 }
 
-/// Returns a page of the conversations that match `params` and that `identity` may read, from the search index.
+/// Returns a page of the conversations that match `params` and that `identity` may read. A search with `excerpts` is
+/// always counted.
 pub(crate) async fn find(
     state: &AppState,
     identity: &Identity,
@@ -261,19 +294,25 @@ pub(crate) async fn find(
     limit: usize,
     excerpts: bool,
 ) -> Result<FoundConversations, Problem> {
-    if params.agent.is_some() {
-        return Err(bad_parameter(
-            "`agent` can be combined only with `status`; use `assignee` instead",
-        ));
+    let text = search_text(params.text.as_deref())?;
+    let mut criteria = params.criteria(state, identity).await?;
+    if !params.has_filters() && !identity.has_authority(Action::Read) {
+        criteria.agent = identity.agent();
     }
+    let scope = match criteria.excludes_closed() {
+        true => open_scope(identity),
+        false => search_scope(&*state.backend, identity).await?,
+    };
     let search = query::Search {
-        text: search_text(params.text.as_deref())?,
-        criteria: params.criteria(identity)?,
-        scope: search_scope(&*state.backend, identity).await?,
+        text,
+        criteria,
+        scope,
         sort: params.sort(),
         cursor: params.cursor.clone(),
         limit,
         excerpts,
+        count: excerpts || params.count != Some(false),
+        reader: Some(identity.into()),
     };
     state.query(identity.tenant, search).await
 }
@@ -285,60 +324,14 @@ pub(crate) async fn staff_page(
     params: &ConversationListParams,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    if let Some(agent) = params.single_agent(identity)? {
-        return agent_page(state, identity, params, agent, limit).await;
-    }
     let FoundConversations { found, page } = find(state, identity, params, limit, false).await?;
-    let conversations = found.iter().map(|hit| state.render_conversation(identity, &hit.view));
+    let rows = found
+        .into_iter()
+        .map(|hit| with_summary(state.render_conversation(identity, &hit.view), hit.summary));
     Ok(axum::Json(ConversationPage {
-        conversations: conversations.collect(),
+        conversations: rows.collect(),
         next_cursor: page.next,
-        total: Some(page.total),
+        total: (params.count != Some(false)).then_some(page.total),
         incomplete: page.incomplete,
-    }))
-}
-
-/// Lists an agent's open conversations without the index, so that they can keep working while it is unavailable.
-async fn agent_page(
-    state: &AppState,
-    identity: &Identity,
-    params: &ConversationListParams,
-    agent: AgentId,
-    limit: usize,
-) -> Reply<ConversationPage> {
-    let (phases, before) = (params.phases()?, params.id_cursor()?);
-    let (mut views, mut after) = (Vec::<ConversationView>::new(), None);
-    loop {
-        let next = query::Conversations {
-            filter: ConversationFilter::Agent(agent),
-            after,
-            limit: PAGE_MAX,
-        };
-        let page = state.query(identity.tenant, next).await?;
-        let has_more = is_full(&page, PAGE_MAX);
-        after = page.last().map(|view| view.conversation);
-        views.extend(page);
-        if !has_more {
-            break;
-        }
-    }
-    views.retain(|view| {
-        let has_role = params.assignee.is_none() || view.agent == Some(agent);
-        has_role && identity.may_see(view) && (phases.is_empty() || phases.contains(&view.phase))
-    });
-    let total = views.len() as u64;
-    views.retain(|view| before.is_none_or(|before| view.conversation < before));
-    views.reverse();
-    let has_more = views.len() > limit;
-    views.truncate(limit);
-    let conversations = views.iter().map(|view| state.render_conversation(identity, view));
-    Ok(axum::Json(ConversationPage {
-        conversations: conversations.collect(),
-        next_cursor: views
-            .last()
-            .filter(|_| has_more)
-            .map(|view| view.conversation.to_string()),
-        total: Some(total),
-        incomplete: false,
     }))
 }

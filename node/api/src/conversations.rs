@@ -13,6 +13,7 @@ use engine::service::commands::{Start, on_behalf_of};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
+use engine::service::tags;
 use engine::{AppState, Reply};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, IdentityKind};
@@ -30,9 +31,8 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversation_list::{ConversationListParams, staff_page};
+use crate::conversation_list::{ConversationListParams, staff_page, with_summary};
 use crate::model::explanation::ExplanationResponse;
-use crate::tags;
 
 /// Returns the routes that start, list and retrieve conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -404,6 +404,10 @@ pub async fn get(
 pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
     let view = state.authorize(identity, Action::Read, conversation).await?;
     let mut shown = state.render_conversation(identity, &view);
+    if identity.customer().is_none() {
+        let summary = query::Summarize(conversation, identity.into());
+        shown = with_summary(shown, state.query(identity.tenant, summary).await?);
+    }
     if view.phase == Phase::Waiting {
         // If the position is unavailable, return the conversation without it.
         if let Ok(place) = state

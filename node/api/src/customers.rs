@@ -8,8 +8,9 @@ use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff, verify};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::query::customers::Profile;
-use engine::query::{self, FoundContacts, PageInfo};
+use engine::query::{self, ContactSelection, FoundContacts, PageInfo};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
+use engine::service::companies::visible_company;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
@@ -22,7 +23,7 @@ use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
 use routing::command::{Command, Value};
-use routing::contacts::ContactUpdate;
+use routing::contacts::{BUILT_IN_FIELDS, ContactUpdate, field_max_bytes};
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
 use routing::verification::VerificationSource;
@@ -32,12 +33,13 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversation_list::{field_filter, search_text};
+use crate::contact_input::{conflict, new_record_number};
+use crate::conversation_list::{field_filter, search_text, with_summary};
 
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(list))
+        .routes(routes!(list, create))
         .routes(routes!(get, patch))
         .routes(routes!(history))
         .routes(routes!(merge))
@@ -69,6 +71,45 @@ pub struct ContactAddress {
     pub verification: Verification,
 }
 
+/// A name, email address or phone number that a customer provided in a conversation.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ProvidedValue {
+    /// The text, as it was provided.
+    pub value: String,
+    /// Whether the value is verified, and by what.
+    pub verification: Verification,
+}
+
+/// The company to which a contact belongs.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ContactCompany {
+    /// The company's ID.
+    pub company: String,
+    /// The company's name.
+    pub name: String,
+    /// The verification of the field or email address that links the contact to the company.
+    pub verification: Verification,
+}
+
+/// A merge that can be undone.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ContactMerge {
+    /// The customer ID that was merged into the contact.
+    pub customer: String,
+    /// The name that is stored under that ID.
+    pub name: Option<String>,
+    /// One of the addresses that are stored under that ID.
+    pub address: Option<String>,
+}
+
+/// The order of a contact list.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ContactSort {
+    /// The contact with the latest update or conversation first.
+    Recent,
+}
+
 /// The stored profile of a customer.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Contact {
@@ -76,7 +117,18 @@ pub struct Contact {
     pub customer: String,
     /// The other customer IDs that have been merged into this contact.
     pub merged_ids: Vec<String>,
-    /// The values of the contact's custom fields, keyed by field name.
+    /// The merges that were made directly into this contact.
+    pub merges: Vec<ContactMerge>,
+    /// The name to display: the field `name`, or else the name in `provided`.
+    pub name: Option<String>,
+    /// The company in the field `company_id` or, without that field, the one with the domain of an email address.
+    pub company: Option<ContactCompany>,
+    /// The latest `name`, `email` and `phone` from the customer's conversations, such as those in a pre-chat form or
+    /// token. They never lead messages to this contact. Values that are also in `addresses` are omitted.
+    pub provided: BTreeMap<String, ProvidedValue>,
+    /// When the latest conversation started, in Unix milliseconds.
+    pub last_conversation_at_ms: Option<u64>,
+    /// The values of the contact's built-in and custom fields, keyed by field name.
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
     /// Whether each of `fields` is verified, and by what.
@@ -90,7 +142,7 @@ pub struct Contact {
 /// A page of contacts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ContactPage {
-    /// The contacts: the best matches first if `text` is set, and otherwise in an arbitrary but stable order.
+    /// The contacts: the best matches first if `text` is set, and otherwise in the order of `sort`.
     pub customers: Vec<Contact>,
     /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
@@ -112,6 +164,11 @@ pub struct ContactListParams {
     /// A custom field and its exact value, as `name:value`.
     #[param(pattern = ":")]
     pub field: Option<String>,
+    /// The ID of the company whose contacts to list.
+    pub company: Option<String>,
+    /// The order if there is no `text`. The default is arbitrary, but stable while contacts change.
+    #[param(inline)]
+    pub sort: Option<ContactSort>,
     /// Returns the contacts that have exactly this address on `channel`, verified or not. Other filters are ignored.
     pub address: Option<String>,
     /// The channel to which `address` belongs. Defaults to `email`.
@@ -127,8 +184,8 @@ pub struct ContactListParams {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactUpdateRequest {
-    /// The custom fields to set, keyed by name. Each must be defined by a `customer_field` resource. A `null` value
-    /// clears the field, and omitted fields are unchanged.
+    /// The fields to set, keyed by name. `name`, `job_title`, `location`, `notes` and `company_id` are built in. Others
+    /// must be defined by a `customer_field` resource. A `null` value clears the field, and omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
     /// The addresses to add to the contact. They count as verified if you have `contacts:merge` and see all queues,
@@ -163,6 +220,8 @@ pub struct IdentifyVisitorRequest {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactHistoryParams {
+    /// Whether to add `preview`, `contact_name` and `unread` to the conversations that you can read.
+    pub previews: Option<bool>,
     /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
     /// The maximum number of results to return, from 1 to 500. Defaults to 100.
@@ -177,7 +236,26 @@ impl From<Profile> for Contact {
             address,
             verification: source.into(),
         };
+        let name = known.name().map(str::to_owned);
+        let provided = known.provided.into_iter().map(|(name, detail)| {
+            let (value, verification) = (detail.value, detail.source.into());
+            (name, ProvidedValue { value, verification })
+        });
+        let merges = known.merges.into_iter().map(|record| ContactMerge {
+            customer: record.customer.0,
+            name: record.name,
+            address: record.address,
+        });
         Self {
+            name,
+            company: known.company.map(|company| ContactCompany {
+                company: company.id.0,
+                name: company.name,
+                verification: company.source.into(),
+            }),
+            provided: provided.collect(),
+            merges: merges.collect(),
+            last_conversation_at_ms: known.last_conversation_at_ms,
             customer: known.customer.0,
             merged_ids: known.others.into_iter().map(|other| other.0).collect(),
             fields: known
@@ -192,6 +270,18 @@ impl From<Profile> for Contact {
             changed_at_ms: Some(known.changed_at_ms).filter(|at_ms| *at_ms > 0),
         }
     }
+}
+
+/// Selects the contacts of `company`, or all contacts.
+pub(super) async fn selection(
+    state: &AppState,
+    identity: &Identity,
+    company: Option<&str>,
+) -> Result<ContactSelection, Problem> {
+    Ok(match company {
+        Some(company) => ContactSelection::members_of(&visible_company(state, identity, company).await?),
+        None => ContactSelection::Contacts,
+    })
 }
 
 /// Returns a page of contacts, or the contacts that have the requested address.
@@ -216,6 +306,7 @@ pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactL
                     None => Some(contact),
                 });
             }
+            visible.retain(|found| !found.customer.is_company());
             let page = PageInfo {
                 next: None,
                 total: visible.len() as u64,
@@ -225,6 +316,8 @@ pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactL
         }
         (None, scope) => {
             let search = query::SearchContacts {
+                selection: selection(state, identity, params.company.as_deref()).await?,
+                recent_first: params.sort.is_some(),
                 text: search_text(params.text.as_deref())?,
                 fields: field_filter(params.field.as_deref())?,
                 scope,
@@ -277,7 +370,7 @@ impl ContactValidator {
 
     /// Normalizes a customer's address on `channel`. The rules of all of the channel's accounts are applied, because
     /// the customer might write to any of them.
-    fn normalize_address(&self, channel: &str, address: String) -> String {
+    pub(super) fn normalize_address(&self, channel: &str, address: String) -> String {
         if self.accounts.iter().all(|account| account.channel != channel) {
             return normalize_email(address);
         }
@@ -287,29 +380,42 @@ impl ContactValidator {
         })
     }
 
+    /// Returns the names of the defined fields that are not built in.
+    pub(super) fn custom_fields(self) -> impl Iterator<Item = String> {
+        self.fields
+            .into_keys()
+            .filter(|name| !BUILT_IN_FIELDS.contains(&name.as_str()))
+    }
+
+    /// Returns the error code and message if a field cannot have `value`. A definition overrides a built-in field.
+    pub(super) fn field_error(&self, name: &str, value: &Value) -> Option<(&'static str, String)> {
+        let max = field_max_bytes(name);
+        if matches!(value, Value::Text(text) if text.len() > max) {
+            return Some(("too_large", format!("{name}: the limit is {max} bytes")));
+        }
+        let error = match self.fields.get(name) {
+            Some(field) => field.wrong(value),
+            None if BUILT_IN_FIELDS.contains(&name) => {
+                (!matches!(value, Value::Text(_))).then(|| "expected a string".to_owned())
+            }
+            None => {
+                let defined = self.fields.keys().map(String::as_str).take(20);
+                let known = defined.chain(BUILT_IN_FIELDS).collect::<Vec<_>>().join(", ");
+                let advice = format!("define it as a `customer_field` resource, or use one of {known}");
+                return Some(("unknown_field", format!("unknown contact field `{name}`; {advice}")));
+            }
+        };
+        error.map(|error| ("invalid_value", format!("{name}: {error}")))
+    }
+
     /// Validates a request and converts it to contact updates. Error locations are prefixed with the JSON pointer `at`.
     pub(super) fn read(&self, news: ContactUpdateRequest, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
         let mut all = Vec::new();
         let mut fields = BTreeMap::new();
         for (name, value) in news.fields {
             let value: Option<Value> = value.map(Into::into);
-            let wrong = match (self.fields.get(&name), &value) {
-                // A value can still be cleared after its field definition has been deleted.
-                (None, None) => None,
-                (None, Some(_)) => {
-                    let known: Vec<_> = self.fields.keys().map(String::as_str).take(20).collect();
-                    let known = match known.is_empty() {
-                        true => "define it as a `customer_field` resource first".to_owned(),
-                        false => format!("the available fields are {}", known.join(", ")),
-                    };
-                    Some(("unknown_field", format!("unknown contact field `{name}`; {known}")))
-                }
-                (Some(field), value) => {
-                    let wrong = value.as_ref().and_then(|value| field.wrong(value));
-                    wrong.map(|wrong| ("invalid_value", format!("{name}: {wrong}")))
-                }
-            };
-            if let Some((code, wrong)) = wrong {
+            // A value can still be cleared after its field definition has been deleted.
+            if let Some((code, wrong)) = value.as_ref().and_then(|value| self.field_error(&name, value)) {
                 return Err(Problem::invalid(code, format!("{at}/fields/{name}"), wrong));
             }
             fields.insert(name, value);
@@ -351,6 +457,57 @@ pub async fn list(
     page(&state, &identity, params).await
 }
 
+/// Creates a contact with a generated ID.
+///
+/// You can see a contact that you created even if it has no conversation in your queues. To choose the ID, use
+/// `PATCH /v1/contacts/{customer}`.
+///
+/// # Errors
+/// Returns `invalid_value` if the request sets nothing or a value is invalid, `unknown_field` if a field is not defined,
+/// and `address_in_use` if another contact has one of the addresses as a verified address. Returns `forbidden` for an
+/// API key that is limited to some queues.
+#[utoipa::path(
+    post, path = "/v1/contacts", tag = "contacts", request_body = ContactUpdateRequest,
+    responses((status = 200, body = Contact)),
+    extensions(("x-permission" = json!("contacts:write")))
+)]
+pub async fn create(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    key: RequestKey,
+    JsonBody(request): JsonBody<ContactUpdateRequest>,
+) -> Reply<Contact> {
+    // Unlike a person, an API key would not see the contact that it created.
+    if identity.agent().is_none() && !scope::served_queues(&identity).is_all() {
+        return Err(Problem::forbidden(
+            "an API key needs access to all queues to create a contact",
+        ));
+    }
+    if request.fields.values().all(Option::is_none) && request.add_addresses.is_empty() {
+        return Err(Problem::unprocessable(
+            "invalid_value",
+            "a new contact needs a field or an address",
+        ));
+    }
+    let customer = CustomerId::contact(new_record_number(&identity, key, &request));
+    let mut updates = Vec::new();
+    for update in ContactValidator::of(&state, identity.tenant).await?.read(request, "")? {
+        if let ContactUpdate::Address { channel, address, .. } = update.clone() {
+            let detail = format!("another contact has the address `{address}`");
+            let owners = state
+                .query(identity.tenant, query::ContactsByAddress { channel, address })
+                .await?;
+            if owners.iter().any(|owner| owner.customer != customer) {
+                return Err(conflict("address_in_use", detail));
+            }
+        }
+        updates.push((customer.clone(), update));
+    }
+    crate::contact_changes::check_companies(&state, &identity, &updates).await?;
+    submit_updates(&state, &identity, key, updates).await.map(drop)?;
+    Ok(axum::Json(profile(&state, &identity, customer.0).await?.into()))
+}
+
 /// Retrieves a contact by its primary ID or any merged ID.
 ///
 /// # Errors
@@ -370,7 +527,7 @@ pub async fn get(
     Ok(axum::Json(profile.into()))
 }
 
-/// Updates a contact's custom fields and addresses.
+/// Updates a contact's fields and addresses.
 ///
 /// If you can see all contacts, the contact is created if it does not exist.
 ///
@@ -397,13 +554,31 @@ pub async fn patch(
     if known.is_empty() {
         scope::check_contact(&*state.backend, &identity, &customer).await?;
     }
-    commit_updates(
-        &state,
-        &identity,
-        key,
-        known.into_iter().map(|known| (customer.clone(), known)).collect(),
-    )
-    .await
+    // A value that stayed under a merged ID would still appear in the profile.
+    let removals: Vec<_> = known.iter().filter_map(removal).collect();
+    let mut updates: Vec<_> = known.into_iter().map(|known| (customer.clone(), known)).collect();
+    if !removals.is_empty()
+        && let Some(contact) = state.query(identity.tenant, query::Contact(customer.clone())).await?
+    {
+        scope::check_contact(&*state.backend, &identity, &customer).await?;
+        for id in contact.ids().filter(|id| **id != customer) {
+            updates.extend(removals.iter().map(|update| (id.clone(), update.clone())));
+        }
+    }
+    commit_updates(&state, &identity, key, updates).await
+}
+
+/// Returns the part of an update that removes fields or an address, if any.
+fn removal(update: &ContactUpdate) -> Option<ContactUpdate> {
+    match update {
+        ContactUpdate::Fields(fields) => {
+            let mut cleared = fields.clone();
+            cleared.retain(|_, value| value.is_none());
+            (!cleared.is_empty()).then_some(ContactUpdate::Fields(cleared))
+        }
+        ContactUpdate::Address { theirs: false, .. } => Some(update.clone()),
+        _ => None,
+    }
 }
 
 /// Applies a batch of contact updates by submitting them to the state machine as one command.
@@ -411,9 +586,19 @@ pub(super) async fn commit_updates(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
+    updates: Vec<(CustomerId, ContactUpdate)>,
+) -> Reply<ReceiptBody> {
+    crate::contact_changes::authorize(state, identity, &updates).await?;
+    submit_updates(state, identity, key, updates).await
+}
+
+/// Audits and submits updates that are already authorized.
+async fn submit_updates(
+    state: &AppState,
+    identity: &Identity,
+    key: RequestKey,
     mut news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
-    crate::contact_changes::authorize(state, identity, &news).await?;
     crate::contact_changes::audit(state, identity, &news).await?;
     let by = identity.principal();
     let may_verify = scope::may_verify_addresses(identity);
@@ -468,10 +653,16 @@ pub async fn history(
         is_visible,
     )
     .await?;
-    let conversations: Vec<Conversation> = views
-        .iter()
-        .map(|view| state.render_conversation(&identity, view))
-        .collect();
+    let mut conversations: Vec<Conversation> = Vec::new();
+    for view in &views {
+        let mut shown = state.render_conversation(&identity, view);
+        // The history also lists conversations whose messages the caller may not read.
+        if params.previews == Some(true) && identity.may_see(view) {
+            let summary = query::Summarize(view.conversation, (&identity).into());
+            shown = with_summary(shown, state.query(identity.tenant, summary).await?);
+        }
+        conversations.push(shown);
+    }
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|id| id.to_string()),
         conversations,

@@ -12,8 +12,9 @@ use utoipa_axum::routes;
 use crate::health::{self, NodeControl};
 use crate::reports::wallboard::WallboardCache;
 use crate::{
-    admin, contact_export, conversations, customers, erasure, handling, holds, me, mentions, messages, openapi,
-    participants, reports, resources, search, snooze, tags,
+    admin, bulk, companies, contact_blocking, contact_csv, contact_export, contact_import, conversations, customers,
+    directory, erasure, handling, holds, me, mentions, messages, openapi, participants, reports, resources, search,
+    snooze, tags, triage, views,
 };
 
 /// The node feature that provides the core REST API.
@@ -45,14 +46,22 @@ impl Feature for ApiFeature {
         conversations::routes()
             .merge(messages::routes())
             .merge(tags::routes())
+            .merge(triage::routes())
             .merge(handling::routes())
             .merge(participants::routes())
             .merge(snooze::routes())
             .merge(me::routes())
             .merge(mentions::routes())
             .merge(search::routes())
+            .merge(views::routes())
+            .merge(bulk::routes())
+            .merge(directory::routes())
             .merge(resources::routes())
             .merge(customers::routes())
+            .merge(companies::routes())
+            .merge(contact_blocking::routes())
+            .merge(contact_csv::routes())
+            .merge(contact_import::routes())
             .merge(erasure::routes())
             .merge(holds::routes())
             .merge(contact_export::routes())

@@ -33,11 +33,18 @@
 
 mod access;
 pub mod admin;
+pub mod bulk;
+pub mod companies;
+pub mod contact_blocking;
 mod contact_changes;
+pub mod contact_csv;
 pub mod contact_export;
+pub mod contact_import;
+mod contact_input;
 pub mod conversation_list;
 pub mod conversations;
 pub mod customers;
+pub mod directory;
 pub mod erasure;
 mod feature;
 pub mod handling;
@@ -56,5 +63,7 @@ pub mod router;
 pub mod search;
 pub mod snooze;
 pub mod tags;
+pub mod triage;
+pub mod views;
 
 pub use self::feature::ApiFeature;

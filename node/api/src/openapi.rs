@@ -37,7 +37,7 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
     codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
     requests) or 503 (temporarily unavailable). A failed request changes nothing, unless the code is `outcome_unknown`. Cluster \
-    operations (`/v1/admin/cluster/…`) and contact erasure are exceptions. They are applied in steps and can be incomplete \
+    operations (`/v1/admin/cluster/…`), contact import and erasure are exceptions. They are applied in steps and can be incomplete \
     after an error such as `not_finished`. Repeat the request to complete them. A call recording stays stored even if its \
     transcription fails.\n\n\
     **Idempotency.** You can safely retry a request that has an `Idempotency-Key` header on any node. The retry returns the \
@@ -83,6 +83,9 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/conversations/{conversation}/integration/notes",
     "/v1/sms/segments",
     "PUT /v1/contacts/{customer}/hold",
+    "/v1/contacts/{customer}/block",
+    "/v1/contact-import",
+    "/v1/companies/{company}",
     "/v1/conversations/{conversation}/entries/{seq}/redact",
     "/v1/admin/tenants/{tenant}/quotas",
     "/v1/admin/tenants/{tenant}/import/conversations",

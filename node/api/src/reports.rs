@@ -262,7 +262,7 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
 
 /// Prevents CSV injection by prepending an apostrophe to any cell that a spreadsheet would evaluate as a formula.
 /// Numbers are left unchanged. This is needed because queue and channel names are untrusted input.
-fn escape_formula(cell: &str) -> Cow<'_, str> {
+pub(crate) fn escape_formula(cell: &str) -> Cow<'_, str> {
     let begins = cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
     match begins && !cell.parse::<f64>().is_ok_and(f64::is_finite) {
         true => Cow::Owned(format!("'{cell}")),

@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversation_list::{ConversationListParams, find};
+use crate::conversation_list::{ConversationListParams, find, with_summary};
 
 /// The page size of a search that sets none.
 const DEFAULT_LIMIT: usize = 20;
@@ -128,7 +128,7 @@ pub async fn search(
     )
     .await?;
     let found = found.into_iter().map(|found| ConversationMatch {
-        conversation: state.render_conversation(&identity, &found.view),
+        conversation: with_summary(state.render_conversation(&identity, &found.view), found.summary),
         excerpts: found.excerpts.into_iter().map(Into::into).collect(),
     });
     Ok(axum::Json(SearchPage {

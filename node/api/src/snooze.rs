@@ -54,7 +54,10 @@ pub struct RatingBody {
     pub comment: Option<String>,
 }
 
-/// Snoozes a conversation until a given time, or until an agent is available again.
+/// Schedules a conversation to be queued at a given time, or when an agent is available again.
+///
+/// The assignment ends and the customer is told. To keep the assignee and tell the customer nothing, set the status
+/// `snoozed` with `PATCH /v1/conversations/{conversation}`.
 ///
 /// # Errors
 /// Returns `invalid` if the time is not in the future, `too_large` if it is too far ahead, and `queue_closed` if the

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::service::message_text::text_and_choices;
+use engine::message_text::text_and_choices;
 use engine::{AppState, Reply, counters, query};
 use policy::language::{detect, folded};
 use policy::resources::{Article, Flow, Resource, id_of};

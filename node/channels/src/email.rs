@@ -379,9 +379,11 @@ impl EmailChannel {
         if let Some(answers) = answers {
             mail = mail.in_reply_to(answers.clone()).references(answers);
         }
-        let mut mail = match &message.file {
-            None => mail.singlepart(SinglePart::plain(format!("{}\n", message.text))),
-            Some(file) => {
+        let text = format!("{}\n", message.text);
+        let mut mail = match (&message.file, &message.html) {
+            (None, None) => mail.singlepart(SinglePart::plain(text)),
+            (None, Some(html)) => mail.multipart(MultiPart::alternative_plain_html(text, html.clone())),
+            (Some(file), _) => {
                 let (name, content) = (&file.name, file.content.to_vec());
                 let kind = infer::get(&content).map_or("application/octet-stream", |kind| kind.mime_type());
                 let kind = ContentType::parse(kind).map_err(|error| error.to_string())?;

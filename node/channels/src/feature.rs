@@ -18,7 +18,7 @@ use crate::email::inbound::MailboxCache;
 use crate::email::{imap, lmtp};
 use crate::recipient::RegisteredDrivers;
 use crate::widget::{self, WidgetCache};
-use crate::{ChannelCache, routes};
+use crate::{ChannelCache, continuation, routes};
 
 /// The node feature that provides email, SMS, messaging apps, web push and the chat widget's API. It requires the files
 /// and webhooks features.
@@ -48,7 +48,7 @@ impl Feature for ChannelsFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes().merge(widget::routes())
+        routes::routes().merge(widget::routes()).merge(continuation::routes())
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

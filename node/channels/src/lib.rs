@@ -27,6 +27,7 @@
 
 mod challenge;
 pub mod channel;
+mod continuation;
 pub mod delivery;
 pub mod email;
 mod feature;
@@ -48,10 +49,10 @@ use std::collections::BTreeMap;
 
 use engine::AppState;
 use engine::executor::list_resources;
+use engine::message_text::RICH;
 use engine::query::{self, is_full};
 use engine::service::blocklist;
 use engine::service::commands::{self, ContinueTarget, Start};
-use engine::service::message_text::RICH;
 use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;

@@ -55,6 +55,8 @@ pub struct OutboundMessage {
     pub to: ChannelAddress,
     /// The body of the message, as plain text. It may be empty if there is other content.
     pub text: String,
+    /// The same body as an HTML fragment, if the message is formatted.
+    pub html: Option<String>,
     /// The labels of the quick replies to offer the recipient.
     pub choices: Vec<String>,
     /// The location or sticker to send, if any.
@@ -216,6 +218,7 @@ impl OutboundMessage {
                 address: to.into(),
             },
             text: text.to_owned(),
+            html: None,
             choices: Vec::new(),
             extras: RichContent::default(),
             file: None,

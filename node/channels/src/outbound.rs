@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cluster::shards::Lane;
 use engine::AppState;
 use engine::actors::leader_context::LeaderContext;
-use engine::service::message_text::text_and_choices;
+use engine::message_text::text_and_choices;
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::attribute::origin::for_rules;
@@ -24,6 +24,7 @@ use routing::ids::{Seq, TenantId};
 use routing::state::Tenant;
 use runtime::metrics;
 use serde::Deserialize;
+use text::markdown;
 use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
@@ -146,6 +147,12 @@ impl ChannelSender {
         let Ok(EventPayload { data: entry }) = serde_json::from_slice(&event.body) else {
             return Vec::new();
         };
+        let html = match &entry.content {
+            EntryContent::Message { body, .. } if body.media_type == markdown::MEDIA_TYPE => {
+                Some(markdown::to_html(&body.text))
+            }
+            _ => None,
+        };
         let (author, text, choices, extras, file) = match entry.content {
             EntryContent::Message { author, body } => {
                 let (text, choices) = text_and_choices(&body);
@@ -161,6 +168,7 @@ impl ChannelSender {
                 file,
                 name,
                 media_type,
+                private: false,
                 ..
             } => {
                 let file = OutboundFile {
@@ -212,9 +220,9 @@ impl ChannelSender {
             Party::Customer => Some(self.name_for_others(tenant, &view)),
             _ => None,
         };
-        let text = match speaker {
-            Some(speaker) => format!("{speaker}: {text}"),
-            None => text,
+        let (text, html) = match speaker {
+            Some(speaker) => (format!("{speaker}: {text}"), None),
+            None => (text, html),
         };
         all.filter(|(_, reach)| *reach.account == *self.name)
             .map(|(external, to)| OutboundMessage {
@@ -222,6 +230,7 @@ impl ChannelSender {
                 seq: entry.seq,
                 to,
                 text: text.clone(),
+                html: html.clone(),
                 choices: choices.clone(),
                 extras: extras.clone(),
                 file: file.clone(),

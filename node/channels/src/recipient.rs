@@ -184,7 +184,7 @@ async fn choose_account(
 
 /// Looks up the customer's address for an outbound conversation. Tries the conversation's attributes, then the
 /// customer's profile, then the customer ID.
-fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) -> Result<String, Problem> {
+pub(crate) fn known_address(start: &Start, kind: AddressKind, profile: Option<&Profile>) -> Result<String, Problem> {
     let field = match kind {
         AddressKind::Email => Some(EMAIL),
         AddressKind::Phone => Some(PHONE),

@@ -29,7 +29,7 @@ use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_
 
 /// The conversation attribute that holds the provider's deadline for replying to the customer, in Unix milliseconds.
 /// The agent workspace displays it.
-const REPLY_DEADLINE: &str = "answer_until_ms";
+pub(crate) const REPLY_DEADLINE: &str = "answer_until_ms";
 
 /// Returns the routes for webhooks from messaging providers.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -1,32 +1,26 @@
 //! Simulated agents. They sign in, accept offers, reply, close conversations and wrap up. Occasionally they decline or
 //! miss an offer, transfer a conversation, or take a break.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rand::seq::IndexedRandom;
-use routing::event::{OfferOutcome, Phase, UnassignReason};
+use routing::event::Phase;
 use routing::ids::{ConversationId, Epoch, QueueId};
 use routing::view::Presence;
 use tokio::time::{sleep_until, timeout};
 
 use super::fixture::{Connected, Fixture, between, percent};
-use super::scenario::{self, Language};
 use super::ticker::Kind;
 use client::{Client, ClientEvent};
 use local_cluster::ledger::Side;
 use protocol::frames::RequestedPresence;
-use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
+use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry, web_chat};
 use protocol::token::Role;
 
-/// How long a simulated agent waits for the customer to answer its first or second reply before closing the
-/// conversation.
-const SILENCE_EARLY: Duration = Duration::from_secs(25);
-/// How long a simulated agent waits for the customer to answer its third or later reply before closing the
-/// conversation.
-const SILENCE_LATE: Duration = Duration::from_secs(9);
-
+/// How long a simulated agent waits for the customer to answer before closing the conversation.
+const SILENCE: Duration = Duration::from_secs(25);
 /// How long a transferred conversation is reserved for the target agent, in milliseconds.
 const ALONE_MS: u64 = 8_000;
 
@@ -69,9 +63,7 @@ enum Todo {
 }
 
 struct Conversing {
-    language: Language,
     queue: Option<QueueId>,
-    epoch: Epoch,
     replies: usize,
     heard: u64,
 }
@@ -117,10 +109,6 @@ impl Desk<'_> {
         self.todo.insert((Instant::now() + after, self.todo_count), todo);
     }
 
-    fn log_activity(&self, kind: Kind, text: String) {
-        self.fixture.ticker.log_activity(kind, text);
-    }
-
     fn heard(&mut self, frame: ServerFrame) {
         match frame {
             ServerFrame::Snapshot {
@@ -132,38 +120,19 @@ impl Desk<'_> {
                 self.take_over(conversations);
             }
             ServerFrame::Offered {
-                conversation,
-                epoch,
-                queue,
-                customer,
-                ..
-            } => {
-                let queue = self.fixture.queue(queue);
-                self.log_activity(
-                    Kind::Offered,
-                    format!("{customer} ({queue}) is offered to {}", self.name),
-                );
-                self.later(between(400, 2_500), Todo::Decide(conversation, epoch));
-            }
-            ServerFrame::OfferEnded { outcome, .. } => self.offer_ended(&outcome),
+                conversation, epoch, ..
+            } => self.later(between(400, 2_500), Todo::Decide(conversation, epoch)),
+            // Email and messaging have no script, and stay assigned.
             ServerFrame::Assigned {
                 conversation,
-                epoch,
                 queue,
-                customer,
+                channel,
                 ..
-            } => {
-                let name = self.fixture.queue(queue);
-                self.log_activity(
-                    Kind::Assigned,
-                    format!("{} is assigned to {customer} ({name})", self.name),
-                );
-                self.take(conversation, epoch, Some(queue));
-                self.later(between(500, 2_000), Todo::Reply(conversation));
+            } if channel == web_chat() => {
+                self.take(conversation, Some(queue));
+                self.later(between(1_500, 3_000), Todo::Reply(conversation));
             }
-            ServerFrame::Unassigned {
-                conversation, reason, ..
-            } => self.lost(conversation, &reason),
+            ServerFrame::Unassigned { conversation, .. } => _ = self.chats.remove(&conversation),
             ServerFrame::WrapUp {
                 conversation, epoch, ..
             } => {
@@ -171,7 +140,6 @@ impl Desk<'_> {
                 self.later(between(1_000, 4_000), Todo::FinishWrapUp(conversation, epoch));
             }
             ServerFrame::Presence { presence, .. } => self.presence_is(presence),
-            ServerFrame::Conversation(frame) => self.seen(&frame),
             ServerFrame::Entry(entry) => self.read(&entry),
             _ => {}
         }
@@ -185,10 +153,10 @@ impl Desk<'_> {
             match frame.phase {
                 Phase::Offered => self.later(between(300, 1_500), Todo::Decide(frame.conversation, epoch)),
                 Phase::WrapUp => self.later(between(500, 2_000), Todo::FinishWrapUp(frame.conversation, epoch)),
-                Phase::Assigned | Phase::Paused if !self.chats.contains_key(&frame.conversation) => {
-                    self.take(frame.conversation, epoch, frame.queue);
-                    self.seen(&frame);
-                    // The reply count is unknown, so stay silent rather than risk repeating a sentence.
+                Phase::Assigned | Phase::Paused
+                    if frame.channel == web_chat() && !self.chats.contains_key(&frame.conversation) =>
+                {
+                    self.take(frame.conversation, frame.queue);
                     self.later(between(4_000, 9_000), Todo::CloseIfSilent(frame.conversation, 0));
                 }
                 _ => {}
@@ -196,23 +164,12 @@ impl Desk<'_> {
         }
     }
 
-    fn take(&mut self, conversation: ConversationId, epoch: Epoch, queue: Option<QueueId>) {
-        let chat = self.chats.entry(conversation).or_insert(Conversing {
-            language: Language::English,
+    fn take(&mut self, conversation: ConversationId, queue: Option<QueueId>) {
+        self.chats.entry(conversation).or_insert(Conversing {
             queue,
-            epoch,
             replies: 0,
             heard: 0,
         });
-        chat.epoch = epoch;
-    }
-
-    fn seen(&mut self, frame: &Conversation) {
-        if let Some(chat) = self.chats.get_mut(&frame.conversation)
-            && !frame.attributes.is_empty()
-        {
-            chat.language = scenario::language(&frame.attributes);
-        }
     }
 
     fn read(&mut self, entry: &TranscriptEntry) {
@@ -233,57 +190,11 @@ impl Desk<'_> {
         if chat.replies > 0 && !waits {
             self.client.read(conversation, entry.seq);
             self.client.typing(conversation, true);
-            self.later(between(1_000, 4_000), Todo::Reply(conversation));
-        }
-    }
-
-    fn offer_ended(&mut self, outcome: &OfferOutcome) {
-        match outcome {
-            OfferOutcome::Accepted => {}
-            OfferOutcome::TakenByAnother => {
-                self.log_activity(Kind::OfferEnded, format!("{} was not the first to accept", self.name));
-            }
-            OfferOutcome::Declined { reason } => {
-                self.log_activity(Kind::OfferEnded, format!("{} declines an offer: {reason}", self.name));
-            }
-            OfferOutcome::Expired => self.log_activity(Kind::OfferEnded, format!("An offer to {} expired", self.name)),
-            OfferOutcome::Withdrawn { why } => {
-                self.log_activity(
-                    Kind::OfferEnded,
-                    format!("An offer to {} was withdrawn: {why}", self.name),
-                );
-            }
-        }
-    }
-
-    fn lost(&mut self, conversation: ConversationId, reason: &UnassignReason) {
-        self.chats.remove(&conversation);
-        match reason {
-            UnassignReason::Closed | UnassignReason::Transferred => {}
-            other => self.log_activity(
-                Kind::Agent,
-                format!("{} is unassigned from a conversation: {other:?}", self.name),
-            ),
+            self.later(between(4_000, 9_000), Todo::Reply(conversation));
         }
     }
 
     fn presence_is(&mut self, presence: Presence) {
-        if self.presence != presence {
-            let name = self.name;
-            match &presence {
-                Presence::Available => self.log_activity(Kind::Agent, format!("{name} is available")),
-                Presence::Away(reason) if reason.is_empty() => {
-                    self.log_activity(Kind::Agent, format!("{name} is away"))
-                }
-                Presence::Away(reason) => self.log_activity(Kind::Agent, format!("{name} is away: {reason}")),
-                Presence::Draining => self.log_activity(
-                    Kind::Agent,
-                    format!("{name} is finishing their conversations before a break"),
-                ),
-                Presence::Offline => self.log_activity(Kind::Agent, format!("{name} is offline")),
-                Presence::Disconnected { .. } => self.log_activity(Kind::Agent, format!("{name} is disconnected")),
-            }
-        }
         let back = match &presence {
             Presence::Away(_) => Some(between(6_000, 15_000)),
             Presence::Offline if self.presence != Presence::Offline => Some(between(500, 2_000)),
@@ -318,7 +229,7 @@ impl Desk<'_> {
             Todo::FinishWrapUp(conversation, epoch) => {
                 let _ = self.fixture.done(self.client.finish_wrap_up(conversation, epoch)).await;
                 if percent(6) && self.presence == Presence::Available && !self.fixture.draining.is_cancelled() {
-                    let reason = "tea".to_owned();
+                    let reason = "Break".to_owned();
                     self.say_presence(RequestedPresence::Away { reason }).await;
                 }
             }
@@ -347,22 +258,21 @@ impl Desk<'_> {
         let Some(chat) = self.chats.get_mut(&conversation) else {
             return;
         };
-        let (n, heard, language) = (chat.replies, chat.heard, chat.language);
+        let (n, heard) = (chat.replies, chat.heard);
         chat.replies += 1;
-        let epoch = chat.epoch;
         let passes_on = n == 1 && percent(8) && !self.fixture.draining.is_cancelled();
         if passes_on && self.pass_on(conversation).await {
             return;
         }
-        // The epoch keeps the text unique if the conversation returns to the same agent.
-        let text = scenario::answer(language, n, &format!("{}·{}", self.name, epoch.0));
-        self.fixture.say(self.client, conversation, Side::Agent, &text).await;
+        let text = (self.fixture.replies.lock().get_mut(&conversation)).and_then(VecDeque::pop_front);
+        if let Some(text) = &text {
+            self.fixture.say(self.client, conversation, Side::Agent, text).await;
+        }
         self.client.typing(conversation, false);
-        if n >= 5 || self.fixture.draining.is_cancelled() {
+        if text.is_none() || self.fixture.draining.is_cancelled() {
             self.later(between(2_000, 4_000), Todo::Close(conversation));
         } else {
-            let silence = if n > 1 { SILENCE_LATE } else { SILENCE_EARLY };
-            self.later(silence, Todo::CloseIfSilent(conversation, heard));
+            self.later(SILENCE, Todo::CloseIfSilent(conversation, heard));
         }
     }
 
@@ -375,17 +285,13 @@ impl Desk<'_> {
             .flatten()
             .filter(|(_, name)| name != self.name)
             .collect();
-        let Some((colleague, name)) = colleagues.choose(&mut rand::rng()) else {
+        let Some((colleague, _)) = colleagues.choose(&mut rand::rng()) else {
             return false;
         };
         let transfer = self.client.transfer_to_agent(conversation, *colleague, ALONE_MS);
         let passed = self.fixture.done(transfer).await;
         if passed.is_ok() {
             self.chats.remove(&conversation);
-            self.log_activity(
-                Kind::Transferred,
-                format!("{} transfers a conversation to {name}", self.name),
-            );
         }
         passed.is_ok()
     }
@@ -401,7 +307,6 @@ impl Desk<'_> {
             .is_ok()
         {
             self.fixture.tracker.closed(conversation);
-            self.log_activity(Kind::Closed, format!("{} closes a conversation", self.name));
         }
     }
 }

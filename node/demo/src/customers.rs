@@ -13,14 +13,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::fixture::{Connected, Fixture, between, percent};
-use super::scenario::{Visitor, visitor};
+use super::scenario::{Customer, Dialog};
 use super::ticker::Kind;
 use client::{Client, ClientEvent};
 use local_cluster::ledger::Side;
-use protocol::frames::{EntryContent, Party, ServerFrame};
+use protocol::frames::{Attribute, EntryContent, Party, ServerFrame};
 use protocol::token::Role;
 
-/// The number of customers that arrive immediately, so that the demo page shows activity from the start.
+/// The number of customers that arrive immediately, so that the inbox shows activity from the start.
 const FIRST: u64 = 4;
 /// The maximum number of simulated customers that are active at once.
 const CUSTOMERS_MAX: usize = 200;
@@ -34,9 +34,8 @@ const PATIENCE_MS: u64 = 25_000;
 /// waits for them to finish.
 pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
     let mut rng = SmallRng::from_os_rng();
-    let run = rng.random::<u16>();
     let mut there = JoinSet::new();
-    let mut number = 0;
+    let (mut number, mut recent) = (0, VecDeque::new());
     if per_minute == 0 {
         return fixture.draining.cancelled().await;
     }
@@ -53,15 +52,29 @@ pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
         while there.try_join_next().is_some() {}
         number += 1;
         if there.len() < CUSTOMERS_MAX {
-            let visitor = visitor(number, u32::from(run), &mut rng);
-            there.spawn(come(Arc::clone(&fixture), visitor));
+            let dialog = Dialog::choose(&mut rng);
+            // Prefer a customer who is not in another chat.
+            let mut candidates = (0..10).map(|_| dialog.choose_customer(&mut rng));
+            let unused = candidates.find(|customer| !recent.contains(customer));
+            let customer = unused.unwrap_or_else(|| dialog.choose_customer(&mut rng));
+            recent.push_front(customer.clone());
+            recent.truncate(2 * there.len() + 1);
+            let dialog = dialog.personalize(&customer, &mut rng);
+            there.spawn(come(Arc::clone(&fixture), customer, dialog));
         }
     }
     while there.join_next().await.is_some() {}
 }
 
-async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
-    let (client, events) = match fixture.client(Role::Customer, &visitor.name, visitor.signed.clone()) {
+async fn come(fixture: Arc<Fixture>, customer: Customer, dialog: Dialog) {
+    let text = |(name, value): (&str, &str)| (name.to_owned(), Attribute::Text(value.to_owned()));
+    let signed = [("name", &*customer.name), ("email", &*customer.email)].map(text);
+    let attributes = [
+        ("topic", &*dialog.queue),
+        ("language", dialog.language.as_deref().unwrap_or("en")),
+    ]
+    .map(text);
+    let (client, events) = match fixture.client(Role::Customer, &customer.id(), signed.into()) {
         Ok(connected) => connected,
         Err(error) => {
             return fixture
@@ -69,13 +82,10 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
                 .log_activity(Kind::Fault, format!("Cannot issue a customer token: {error}"));
         }
     };
-    let mut lines: VecDeque<&'static str> = visitor.lines.iter().copied().collect();
-    let first = lines.pop_front().unwrap_or(visitor.thanks);
+    let mut lines: VecDeque<&str> = dialog.turns.iter().step_by(2).map(String::as_str).collect();
+    let (first, thanks) = (lines.pop_front().unwrap_or_default(), lines.pop_back());
     let sent = Instant::now();
-    let started = timeout(
-        Duration::from_secs(30),
-        client.start(visitor.attributes.clone(), Some(first)),
-    );
+    let started = timeout(Duration::from_secs(30), client.start(attributes.into(), Some(first)));
     match started.await {
         Ok(Ok(ack)) => {
             let Some(conversation) = ack.conversation else {
@@ -85,30 +95,30 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
                 );
             };
             fixture.tracker.started(conversation, first, sent.elapsed());
-            fixture
-                .ticker
-                .log_activity(Kind::Started, format!("{} starts a chat: {first}", visitor.name));
+            let replies = dialog.turns.iter().skip(1).step_by(2).cloned().collect();
+            fixture.replies.lock().insert(conversation, replies);
             let chat = Chat {
                 fixture: &fixture,
                 client: &client,
                 conversation,
-                name: &visitor.name,
                 lines,
-                still_there: visitor.still_there,
+                still_there: dialog.still_there(),
                 nudge: None,
-                thanks: Some(visitor.thanks),
+                thanks,
                 answered: false,
                 speak_at: None,
                 leave_at: Instant::now() + between(PATIENCE_MS, 3 * PATIENCE_MS),
             };
             chat.run(events).await;
+            fixture.replies.lock().remove(&conversation);
         }
-        Ok(Err(error)) => fixture
-            .ticker
-            .log_activity(Kind::Fault, format!("{} could not start a chat: {error}", visitor.name)),
+        Ok(Err(error)) => fixture.ticker.log_activity(
+            Kind::Fault,
+            format!("{} could not start a chat: {error}", customer.name),
+        ),
         Err(_) => fixture.ticker.log_activity(
             Kind::Fault,
-            format!("{} could not start a chat: timed out after 30 s", visitor.name),
+            format!("{} could not start a chat: timed out after 30 s", customer.name),
         ),
     }
     client.close();
@@ -119,13 +129,12 @@ struct Chat<'a> {
     fixture: &'a Fixture,
     client: &'a Client,
     conversation: ConversationId,
-    name: &'a str,
-    lines: VecDeque<&'static str>,
+    lines: VecDeque<&'a str>,
     still_there: &'static str,
     /// Set when a node is killed, to make the customer send an extra message that measures the failover delay. The
     /// value is the number of kills so far, and is appended to the message to keep its text unique.
     nudge: Option<u64>,
-    thanks: Option<&'static str>,
+    thanks: Option<&'a str>,
     answered: bool,
     speak_at: Option<Instant>,
     leave_at: Instant,
@@ -147,7 +156,7 @@ impl Chat<'_> {
                 },
                 () = sleep_until(speak_at.min(stay_until).into()), if self.answered || self.speak_at.is_some() => {
                     if Instant::now() >= stay_until {
-                        return self.leave("runs out of time and leaves").await;
+                        return self.close().await;
                     }
                     if self.speak().await {
                         return;
@@ -155,7 +164,7 @@ impl Chat<'_> {
                 }
                 () = sleep_until(self.leave_at.into()), if !self.answered => {
                     self.fixture.tracker.gave_up();
-                    return self.leave("abandons the chat while waiting").await;
+                    return self.close().await;
                 }
                 _ = nudges.changed() => {
                     self.nudge = Some(*nudges.borrow_and_update());
@@ -167,7 +176,7 @@ impl Chat<'_> {
                     self.leave_at = Instant::now() + Duration::from_secs(4);
                     self.speak_at = self.answered.then(|| Instant::now() + between(200, 1_500));
                 }
-                () = self.fixture.shutdown.cancelled() => return self.leave("leaves as the demo stops").await,
+                () = self.fixture.shutdown.cancelled() => return self.close().await,
             }
         }
     }
@@ -183,7 +192,7 @@ impl Chat<'_> {
                     self.answered();
                     self.client.read(self.conversation, entry.seq);
                     self.client.typing(self.conversation, true);
-                    self.speak_at = Some(Instant::now() + between(1_200, 4_500));
+                    self.speak_at = Some(Instant::now() + between(4_000, 9_000));
                     false
                 }
                 EntryContent::Joined { .. } => {
@@ -237,28 +246,17 @@ impl Chat<'_> {
         // Half of the customers let the agent close the conversation.
         let closes = percent(50) || self.fixture.draining.is_cancelled();
         if closes {
-            self.close("thanks the agent and leaves").await;
+            self.close().await;
         }
         closes
     }
 
-    async fn leave(&self, how: &str) {
-        self.close(how).await;
-    }
-
-    async fn close(&self, how: &str) {
-        match self
+    async fn close(&self) {
+        // This fails if the agent closed the conversation first.
+        let _ = self
             .fixture
             .done(self.client.close_conversation(self.conversation))
-            .await
-        {
-            Ok(_) => {
-                self.fixture.tracker.closed(self.conversation);
-                let kind = if self.answered { Kind::Closed } else { Kind::Left };
-                self.fixture.ticker.log_activity(kind, format!("{} {how}", self.name));
-            }
-            // The agent closed it first.
-            Err(_) => self.fixture.tracker.closed(self.conversation),
-        }
+            .await;
+        self.fixture.tracker.closed(self.conversation);
     }
 }

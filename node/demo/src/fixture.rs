@@ -1,11 +1,15 @@
 //! State shared by the demo's simulated clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use local_cluster::ledger::Side;
+use parking_lot::Mutex;
 use rand::Rng;
 use routing::ids::{AgentId, ConversationId, QueueId};
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -17,11 +21,15 @@ use protocol::attribute::Attributes;
 use protocol::frames::Ack;
 use protocol::token::{KeyError, Role};
 
+const RETRY_FOR: Duration = Duration::from_secs(30);
+
 /// The queues and staff of the sample tenant.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Personas {
     /// Queue names by ID.
     pub queues: BTreeMap<QueueId, String>,
+    /// Agent IDs by name.
+    pub agents: BTreeMap<String, AgentId>,
     /// The names of the simulated agents.
     pub played: Vec<String>,
     /// The ID and name of each simulated agent, by queue.
@@ -36,13 +44,25 @@ pub(super) struct Personas {
 pub(super) struct Fixture {
     /// The base URL of each node's public API.
     pub urls: Vec<String>,
+    /// The base URL of the demo's load balancer.
+    pub url: String,
+    /// The address at which each node accepts email.
+    pub lmtp: Vec<SocketAddr>,
+    /// A client that follows no redirects.
+    pub http: reqwest::Client,
+    /// The password of the person who runs the demo.
+    pub password: String,
+    /// The secret with which the simulated messaging providers authenticate.
+    pub provider_secret: String,
+    /// The scripted replies that remain in each live chat. They are shared, because a chat can be transferred.
+    pub replies: Mutex<HashMap<ConversationId, VecDeque<String>>>,
     /// Signs tokens for the sample tenant.
     pub issuer: TokenIssuer,
     /// The queues and staff of the sample tenant.
     pub personas: Personas,
     /// The demo's statistics and its record of acknowledged messages.
     pub tracker: Tracker,
-    /// The activity log shown on the demo page.
+    /// The activity log of the cluster panel.
     pub ticker: Ticker,
     /// Incremented when a node is killed. Each simulated customer responds by sending a message, which measures the
     /// failover delay.
@@ -54,9 +74,25 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    /// Returns the queue's name, or a placeholder if the ID is unknown.
-    pub(super) fn queue(&self, queue: QueueId) -> &str {
-        self.personas.queues.get(&queue).map_or("unknown queue", String::as_str)
+    /// Calls the public API as the agent with the given name. A `body` of `null` is not sent.
+    pub(super) async fn call(
+        &self,
+        agent: &str,
+        method: reqwest::Method,
+        path: &str,
+        body: Value,
+    ) -> anyhow::Result<Value> {
+        let role = if agent == self.personas.supervisor {
+            Role::Supervisor
+        } else {
+            Role::Agent
+        };
+        let mut request = self.http.request(method, format!("{}{path}", self.url));
+        if !body.is_null() {
+            request = request.json(&body);
+        }
+        let request = request.bearer_auth(self.issuer.token(role, agent)?);
+        Ok(send_with_retries(request).await?.json().await?)
     }
 
     /// Connects a client as the user `subject`, with a random client instance ID. `signed` holds the trusted attributes
@@ -141,6 +177,24 @@ impl Connected {
             _ => {}
         }
         event
+    }
+}
+
+/// Sends a request, and repeats it under the same idempotency key while the cluster has no leader.
+pub(super) async fn send_with_retries(request: reqwest::RequestBuilder) -> anyhow::Result<reqwest::Response> {
+    let request = request.header("idempotency-key", format!("{}-1", rand::random::<u64>()));
+    let deadline = Instant::now() + RETRY_FOR;
+    loop {
+        let attempt = request.try_clone().context("the request cannot be repeated")?;
+        let response = attempt.timeout(RETRY_FOR).send().await?;
+        let (status, path) = (response.status(), response.url().path().to_owned());
+        if status.is_success() {
+            return Ok(response);
+        }
+        if !status.is_server_error() || Instant::now() > deadline {
+            anyhow::bail!("{path} responded with {status}: {}", response.text().await?);
+        }
+        tokio::time::sleep(between(200, 400)).await;
     }
 }
 

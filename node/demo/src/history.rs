@@ -1,4 +1,4 @@
-//! Imports a few weeks of conversations, so that the demo's search and reports are not empty.
+//! Imports a month of conversations, so that the demo's search and reports are not empty.
 
 use std::time::Duration;
 
@@ -14,97 +14,14 @@ use rand::{Rng, SeedableRng};
 use routing::ids::{Millis, TenantId};
 
 use super::fixture::Personas;
+use super::scenario::{Dialog, STORIES};
 
 /// The longest that the demo's start waits for the history to become searchable.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(30);
 const INDEXING_POLL_INTERVAL: Duration = Duration::from_millis(200);
-const DAYS: u64 = 21;
+const DAYS: u64 = 30;
 const DAY_MS: Millis = 86_400_000;
 const HOUR_MS: Millis = 3_600_000;
-
-const GIVEN_NAMES: [&str; 16] = [
-    "Amara", "Bruno", "Chen", "Dalia", "Elif", "Farid", "Grace", "Haruto", "Ines", "Jonas", "Keiko", "Liam", "Maya",
-    "Noah", "Olga", "Priya",
-];
-const FAMILY_NAMES: [&str; 12] = [
-    "Adeyemi", "Becker", "Costa", "Dubois", "Evans", "Fischer", "Garcia", "Ito", "Khan", "Lindgren", "Novak", "Sato",
-];
-
-/// The queue, and the messages of the customer and the agent in turn. `#` stands for an order number.
-const DIALOGS: [(&str, [&str; 3]); 9] = [
-    (
-        "support",
-        [
-            "Where is my parcel? The order number is #.",
-            "Order # left our warehouse yesterday and should arrive tomorrow.",
-            "Great, thank you.",
-        ],
-    ),
-    (
-        "support",
-        [
-            "I can't log in, and the password reset email never arrives.",
-            "There was a typo in your address. I have corrected it and sent a new link.",
-            "That worked.",
-        ],
-    ),
-    (
-        "support",
-        [
-            "The teapot from order # arrived with a broken lid.",
-            "I am sorry about that. A replacement ships today, free of charge.",
-            "Thanks for the quick help.",
-        ],
-    ),
-    (
-        "support",
-        [
-            "注文番号 # の配送先を東京都の住所に変更できますか。",
-            "はい、配送先を変更しました。明後日に到着する予定です。",
-            "ありがとうございます。",
-        ],
-    ),
-    (
-        "billing",
-        [
-            "I was charged twice for order #.",
-            "You are right. I have issued a refund, which takes up to five days.",
-            "I will keep an eye on it.",
-        ],
-    ),
-    (
-        "billing",
-        [
-            "Could you send me an invoice with my company's name for order #?",
-            "Of course. The corrected invoice is on its way to your inbox.",
-            "Got it, thanks.",
-        ],
-    ),
-    (
-        "billing",
-        [
-            "注文番号 # の領収書を発行してください。",
-            "領収書をメールでお送りしました。ご確認ください。",
-            "確認できました。",
-        ],
-    ),
-    (
-        "sales",
-        [
-            "Do you offer a discount for twenty gift boxes?",
-            "Yes, orders of ten or more get 15% off, and gift wrapping is included.",
-            "Perfect, I will order today.",
-        ],
-    ),
-    (
-        "sales",
-        [
-            "When will the cast iron kettle be back in stock?",
-            "We expect a delivery next week. Shall I reserve one for you?",
-            "Yes, please.",
-        ],
-    ),
-];
 
 /// Imports the history before today. A day's conversations are always the same, so a later run adds only new days.
 pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Personas) -> Result<()> {
@@ -150,47 +67,63 @@ fn generate(personas: &Personas, today: u64) -> Vec<ImportConversation> {
         let mut random = StdRng::seed_from_u64(day);
         // The Unix epoch was a Thursday.
         let is_weekend = matches!(day % 7, 2 | 3);
-        let count = if is_weekend { 4 } else { random.random_range(8..14) };
+        let count = if is_weekend { 3 } else { random.random_range(6..11) };
         all.extend((0..count).filter_map(|number| conversation(personas, &mut random, day, number)));
     }
     all
 }
 
 fn conversation(personas: &Personas, random: &mut StdRng, day: u64, number: u32) -> Option<ImportConversation> {
-    let (queue, texts) = DIALOGS.choose(random)?;
-    let (queue_id, _) = personas.queues.iter().find(|(_, name)| name.as_str() == *queue)?;
-    let (_, agent) = personas.members.get(queue_id)?.choose(random)?;
-    let name = format!("{} {}", GIVEN_NAMES.choose(random)?, FAMILY_NAMES.choose(random)?);
-    let id = name.to_lowercase().replace(' ', ".");
-    let order = random.random_range(10_000..100_000_u32).to_string();
+    let dialog = Dialog::choose(random);
+    // Customers with an assigned ticket are regulars, so that their profiles have a history.
+    let regulars = STORIES
+        .tickets
+        .iter()
+        .filter(|ticket| ticket.assignee.is_some() && ticket.name.is_ascii());
+    let customer = match dialog.language.is_none() && number == 0 {
+        true => regulars.cycle().nth(day as usize % 100)?.customer(),
+        false => dialog.choose_customer(random),
+    };
+    let dialog = dialog.personalize(&customer, random);
+    let (queue, _) = personas.queues.iter().find(|(_, name)| **name == dialog.queue)?;
+    let (_, agent) = personas.members.get(queue)?.choose(random)?;
+    let app = if dialog.language.as_deref() == Some("ja") {
+        "line"
+    } else {
+        "whatsapp"
+    };
+    let channel = *["web_chat", "web_chat", "email", "email", app].choose(random)?;
     let started_at_ms = day * DAY_MS + random.random_range(8 * HOUR_MS..18 * HOUR_MS);
     let assigned_at_ms = started_at_ms + random.random_range(2..7_u64).pow(2) * 1_000;
     let (mut at_ms, mut messages) = (started_at_ms, Vec::new());
-    let authors = [ImportAuthor::Customer, ImportAuthor::Agent, ImportAuthor::Customer];
-    for (author, text) in authors.into_iter().zip(texts) {
+    let authors = [ImportAuthor::Customer, ImportAuthor::Agent];
+    for (author, text) in authors.into_iter().cycle().zip(dialog.turns) {
         messages.push(ImportMessage {
             author,
             at_ms,
-            text: text.replace('#', &order),
+            text,
             ..ImportMessage::default()
         });
         at_ms = at_ms.max(assigned_at_ms) + random.random_range(15_000..120_000_u64);
     }
-    let fields = [("email", format!("{id}@example.org")), ("name", name)];
+    let id = customer.id();
+    let fields = [("email", customer.email), ("name", customer.name)];
     let fields = fields.map(|(field, value)| (field.to_owned(), Attribute::Text(value)));
-    let is_refund = texts[1].contains("refund");
     Some(ImportConversation {
         external_id: format!("demo-{day}-{number}"),
         contact: ImportContact {
             id,
             fields: fields.into(),
         },
-        queue: Some((*queue).to_owned()),
+        channel: Some(channel.to_owned()),
+        queue: Some(dialog.queue),
+        tags: dialog.tags,
+        attributes: [("subject".to_owned(), Attribute::Text(dialog.subject))].into(),
         agent: Some(agent.clone()),
         started_at_ms,
         assigned_at_ms: Some(assigned_at_ms),
         closed_at_ms: at_ms,
-        disposition: Some(if is_refund { "refunded" } else { "answered" }.to_owned()),
+        disposition: Some(dialog.disposition.unwrap_or_else(|| "Answered".to_owned())),
         rating: *[None, None, None, Some(5), Some(5), Some(5), Some(4), Some(2)].choose(random)?,
         messages,
         ..ImportConversation::default()
@@ -206,7 +139,7 @@ mod tests {
     #[test]
     fn history_ends_before_today_and_a_later_run_repeats_its_days() {
         let mut personas = Personas::default();
-        for (id, name) in (1..).zip(["sales", "support", "billing"]) {
+        for (id, name) in (1..).zip(["Sales", "Support", "Billing"]) {
             personas.queues.insert(QueueId(id), name.to_owned());
             personas
                 .members

@@ -1,4 +1,4 @@
-//! `kaiwa demo`: a local cluster with a sample tenant, simulated customers and agents, and a status page.
+//! `kaiwa demo`: a local cluster with a sample tenant, simulated customers and agents, and a load balancer.
 //!
 //! The nodes are child processes ([`local_cluster`]). The simulated clients are tasks of this process and use only the
 //! public APIs. Every acknowledged message is recorded in a ledger and read back from each node after its conversation
@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use axum::serve::ListenerExt;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -41,25 +42,27 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use gateway::listener;
-use gateway::listener::ListenerLimits;
-use local_cluster::{LocalCluster, LocalOptions};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup, load_or_create_secret};
 use policy::tenant_file::TenantFile;
 use protocol::token::Role;
 use routing::ids::TenantId;
 use runtime::config::NodeConfig;
 
+mod account;
 mod agents;
 mod audit;
+mod balancer;
 mod customers;
 mod data_dir;
 mod fixture;
 mod history;
-mod page;
 mod personas;
 pub mod practice;
+mod providers;
 mod scenario;
+mod site;
 mod ticker;
+mod tickets;
 mod token_issuer;
 mod tracker;
 mod watch;
@@ -72,9 +75,6 @@ use watch::{Nodes, SharedView};
 const SHARDS: u32 = 2;
 /// How long simulated customers have to finish their conversations when a timed demo stops.
 const CLOSING: Duration = Duration::from_secs(15);
-/// The customer ID (`sub` claim) in the demo's chat link. The sample tenant routes this customer to the queue reserved
-/// for the person running the demo.
-const VISITOR: &str = "visitor";
 
 /// A function that applies a tenant file through a node's admin API and returns the tenant's ID. The CLI supplies its
 /// implementation of `kaiwa tenant load`.
@@ -88,7 +88,7 @@ pub struct DemoOptions {
     pub fresh: bool,
     /// The directory for the nodes' configuration, data and logs.
     pub data: PathBuf,
-    /// The port of the demo page. Node `n` listens on `port_base + n` for peers, `port_base + 100 + n` for the public
+    /// The port of the demo's URL. Node `n` listens on `port_base + n` for peers, `port_base + 100 + n` for the public
     /// API, and `port_base + 200 + n` for the admin API.
     pub port_base: u16,
     /// How long the demo runs before it stops and prints its summary. `None` runs it until Ctrl-C.
@@ -107,7 +107,7 @@ impl Default for DemoOptions {
             port_base: 7_400,
             run_time: None,
             nodes: 3,
-            customers_per_minute: 20,
+            customers_per_minute: 10,
         }
     }
 }
@@ -147,10 +147,9 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
 struct RunningDemo {
     fixture: Arc<Fixture>,
     nodes: Nodes,
-    view: SharedView,
-    page: TcpListener,
-    tokens: Arc<(String, String)>,
-    load_tenant: TenantLoader,
+    /// The servers and the status poller. They end only if they fail.
+    services: JoinSet<Result<()>>,
+    is_first_run: bool,
 }
 
 async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<RunningDemo> {
@@ -165,29 +164,53 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
             "the cluster in {dir} was created with different ports; use --port-base {before} to resume it, or --fresh to delete it and start over"
         );
     }
-    let page = TcpListener::bind(("127.0.0.1", base)).await.with_context(|| {
+    let listener = TcpListener::bind(("127.0.0.1", base)).await.with_context(|| {
         format!("cannot listen on port {base} (if it is in use, choose other ports with --port-base)")
     })?;
     say(&format!("Starting {} nodes in {dir} …", options.nodes));
+    let url = format!("http://127.0.0.1:{base}");
+    let lmtp = (0..options.nodes)
+        .map(|_| cluster::ports::reserve())
+        .collect::<Result<Vec<_>, _>>()?;
+    let setups = lmtp.iter().map(|address| NodeSetup {
+        environment: [
+            ("KAIWA_AUTH__PUBLIC_URL".to_owned(), url.clone().into()),
+            ("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into()),
+        ]
+        .into(),
+        ..NodeSetup::default()
+    });
     let cluster = LocalCluster::start(LocalOptions {
+        places: (1..).zip(setups).collect(),
         port_base: Some(base),
         shards: SHARDS,
         ..LocalOptions::new(std::env::current_exe()?, &options.data, options.nodes)
     })
     .await?;
-    let (issuer, personas) = personas::load(&cluster, &options.data, load_tenant)
+    let smtp = TcpListener::bind("127.0.0.1:0").await?;
+    let provider_secret = load_or_create_secret(&options.data.join("provider.key"))?;
+    let file = personas::tenant_file(&url, &smtp.local_addr()?.to_string(), &provider_secret)?;
+    let (issuer, personas) = personas::load(&cluster, &options.data, file, load_tenant)
         .await
         .context("failed to load the sample tenant")?;
     history::seed(&cluster, issuer.tenant, &personas)
         .await
         .context("failed to import the sample history")?;
     history::wait_until_indexed(&cluster, issuer.tenant, options.nodes).await?;
-    let tokens = Arc::new((
-        issuer.token(Role::Customer, VISITOR)?,
-        issuer.token(Role::Agent, &personas.yours)?,
-    ));
+    let http = reqwest::Client::builder()
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none());
     let fixture = Arc::new(Fixture {
         urls: cluster.api_urls(),
+        url,
+        lmtp,
+        http: http.build()?,
+        password: load_or_create_secret(&options.data.join("password"))?
+            .chars()
+            .take(20)
+            .collect(),
+        provider_secret,
+        replies: parking_lot::Mutex::default(),
         issuer,
         personas,
         tracker: tracker::Tracker::default(),
@@ -196,13 +219,39 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
         draining: CancellationToken::new(),
         shutdown: CancellationToken::new(),
     });
+    serve(fixture, cluster, (listener, smtp), load_tenant).await
+}
+
+/// Starts the demo's servers and, in the first run, creates the user's account and fills the inbox through them.
+async fn serve(
+    fixture: Arc<Fixture>,
+    cluster: LocalCluster,
+    (http, smtp): (TcpListener, TcpListener),
+    load_tenant: TenantLoader,
+) -> Result<RunningDemo> {
+    let (nodes, view) = (Arc::new(tokio::sync::Mutex::new(cluster)), SharedView::default());
+    let router = site::router(site::Site {
+        fixture: Arc::clone(&fixture),
+        nodes: Arc::clone(&nodes),
+        view: Arc::clone(&view),
+        load_tenant,
+    });
+    let http = http.tap_io(|stream| _ = stream.set_nodelay(true));
+    let mut services = JoinSet::new();
+    services.spawn(async move { Ok(axum::serve(http, router).await?) });
+    services.spawn(providers::serve_smtp(smtp));
+    services.spawn(watch::run(Arc::clone(&fixture), Arc::clone(&nodes), view));
+    let is_first_run = account::ensure(&fixture, &*nodes.lock().await)
+        .await
+        .context("failed to create the demo's account")?;
+    if is_first_run {
+        tickets::seed(&fixture).await.context("failed to fill the inbox")?;
+    }
     Ok(RunningDemo {
         fixture,
-        nodes: Arc::new(tokio::sync::Mutex::new(cluster)),
-        view: SharedView::default(),
-        page,
-        tokens,
-        load_tenant,
+        nodes,
+        services,
+        is_first_run,
     })
 }
 
@@ -212,31 +261,17 @@ impl RunningDemo {
         let Self {
             fixture,
             nodes,
-            view,
-            page: listener,
-            tokens,
-            load_tenant,
+            mut services,
+            is_first_run,
         } = self;
-        let mut watching = JoinSet::new();
-        watching.spawn(watch::run(Arc::clone(&fixture), Arc::clone(&nodes), Arc::clone(&view)));
-        let page = page::Page {
-            fixture: Arc::clone(&fixture),
-            nodes: Arc::clone(&nodes),
-            view,
-            tokens,
-            load_tenant,
-            began_ms: runtime::clock::now_ms(),
-        };
-        watching.spawn(async move {
-            listener::serve(
-                listener,
-                page::router(page),
-                ListenerLimits::default(),
-                CancellationToken::new(),
-            )
-            .await;
-            Ok(())
-        });
+        if is_first_run && options.customers_per_minute > 0 {
+            tokio::spawn(
+                fixture
+                    .draining
+                    .clone()
+                    .run_until_cancelled_owned(tickets::arrive(Arc::clone(&fixture))),
+            );
+        }
         let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
         let audits = Arc::clone(&auditor);
         let auditing = tokio::spawn(async move { audits.run().await });
@@ -250,7 +285,7 @@ impl RunningDemo {
         tokio::select! {
             () = interrupted.cancelled() => {}
             () = sleep(options.run_time.unwrap_or_default()), if options.run_time.is_some() => {}
-            Some(ended) = watching.join_next() => ended?.context("failed to monitor the demo's nodes")?,
+            Some(ended) = services.join_next() => ended?.context("one of the demo's servers failed")?,
         }
 
         let closing = if interrupted.is_cancelled() {
@@ -273,10 +308,10 @@ impl RunningDemo {
             Ok(verified) => verified,
             Err(_) => Err(anyhow::anyhow!("timed out reading the transcripts")),
         };
-        watching.abort_all();
+        services.abort_all();
         nodes.lock().await.stop_all(Duration::from_secs(10)).await?;
         let asked = verified.context("failed to verify all conversations")?;
-        say(&account(fixture.tracker.totals(), &asked));
+        say(&summary(fixture.tracker.totals(), &asked));
         check_totals(
             fixture.tracker.totals(),
             &fixture.tracker.faults(),
@@ -285,15 +320,12 @@ impl RunningDemo {
     }
 
     async fn greet(&self, options: &DemoOptions) -> Result<()> {
-        let (customer, agent) = self.tokens.as_ref();
         let supervisor = self
             .fixture
             .issuer
             .token(Role::Supervisor, &self.fixture.personas.supervisor)?;
         let cluster = self.nodes.lock().await;
         let urls = &self.fixture.urls;
-        let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
-        let desk = page::link(urls, urls.last().map(String::as_str), "workspace", agent);
         let mut text = format!(
             "\nThe kaiwa demo is running: {} nodes, with data in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
             options.nodes,
@@ -310,16 +342,17 @@ impl RunningDemo {
         }
         let admin_url = cluster.admin_url(1)?;
         text += &format!(
-            "\n  admin key         {}\n  tenant            {}\n  customer token    {customer}\n  agent token       \
-             {agent}\n  supervisor token  {supervisor}\n\nThings to try:\n  - From the demo page, open the sample shop and the agent \
-             workspace in two tabs, and chat with yourself.\n    Direct links to the chat and the workspace:\n      {}\n      {}\n  \
-             - Kill a leader from the demo page or with kill -9, and keep chatting. Then restart it.\n  - curl -H 'Authorization: Bearer \
+            "\n  account           {}\n  password          {}\n  admin key         {}\n  tenant            {}\n  \
+             supervisor token  {supervisor}\n\nThings to try:\n  - Answer the waiting email and messages. Go online to take live chats.\n  \
+             - Chat with yourself from the sample shop: {}/shop\n  \
+             - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  - curl -H 'Authorization: Bearer \
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
              {admin_url}\n\nPress Ctrl-C to stop the demo.\n",
+            account::EMAIL,
+            self.fixture.password,
             cluster.admin_key(),
             self.fixture.issuer.tenant,
-            chat.as_str().unwrap_or_default(),
-            desk.as_str().unwrap_or_default(),
+            self.fixture.url,
             urls.first().map_or("", String::as_str),
             cluster.admin_key(),
         );
@@ -328,7 +361,7 @@ impl RunningDemo {
     }
 }
 
-fn account(totals: Totals, asked: &[u64]) -> String {
+fn summary(totals: Totals, asked: &[u64]) -> String {
     let nodes: Vec<String> = asked.iter().map(u64::to_string).collect();
     format!(
         "Conversations: {} started, {} answered, {} closed, {} abandoned.\nMessages: {} acknowledged, {} \
@@ -394,6 +427,6 @@ mod tests {
         assert!(check_totals(Totals { lost: 1, ..good }, &[], false).is_err());
         assert!(check_totals(Totals { duplicated: 1, ..good }, &[], true).is_err());
         assert!(check_totals(good, &["replicas differ".to_owned()], true).is_err());
-        assert!(account(good, &[1, 3]).contains("from nodes 1, 3"));
+        assert!(summary(good, &[1, 3]).contains("from nodes 1, 3"));
     }
 }

@@ -9,35 +9,46 @@ use serde_json::Value;
 
 use super::fixture::Personas;
 use crate::TenantLoader;
+use crate::providers::MESSAGING_CHANNELS;
 use crate::token_issuer::TokenIssuer;
 use local_cluster::{LocalCluster, load_or_create_secret};
 use policy::tenant_file::TenantFile;
 use protocol::token::SigningKey;
 use protocol::token::{KeyAlgorithm, TenantKey};
 
-/// The sample tenant's file, which also serves as an example in the documentation.
-const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
 /// The ID of the key that signs the demo's tokens.
 const KID: &str = "demo";
 /// The name of the queue reserved for the person running the demo.
-const YOURS: &str = "yours";
+const YOURS: &str = "Website";
+
+/// Returns the sample tenant, with the demo's base URL and SMTP address as its providers.
+pub(super) fn tenant_file(url: &str, smtp: &str, provider_secret: &str) -> Result<TenantFile> {
+    let channels = MESSAGING_CHANNELS.map(|channel| include_str!("shop/messaging.toml").replace("{channel}", channel));
+    let text = include_str!("shop/tenant.toml").to_owned() + &channels.concat();
+    let text = text
+        .replace("{url}", url)
+        .replace("{smtp}", smtp)
+        .replace("{secret}", provider_secret);
+    Ok(TenantFile::parse("tenant.toml", &text, [])?)
+}
 
 /// Creates or updates the sample tenant, and returns its token issuer and staff. The signing key is stored in the
 /// `data` directory.
 pub(super) async fn load(
     cluster: &LocalCluster,
     data: &Path,
+    mut file: TenantFile,
     load_tenant: TenantLoader,
 ) -> Result<(TokenIssuer, Personas)> {
     let secret = load_or_create_secret(&data.join("tenant.key"))?;
-    let mut file = TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?;
     file.keys = vec![TenantKey {
         kid: KID.to_owned(),
         algorithm: KeyAlgorithm::Hs256,
         material: secret.clone(),
     }];
+    let staff: Vec<String> = file.agents.iter().map(|agent| agent.name.clone()).collect();
     let tenant = load_tenant(cluster.admin_url(1)?, cluster.admin_key().to_owned(), file).await?;
-    let personas = read_personas(cluster, &format!("/v1/admin/tenants/{tenant}")).await?;
+    let personas = read_personas(cluster, &format!("/v1/admin/tenants/{tenant}"), &staff).await?;
     let issuer = TokenIssuer {
         tenant,
         kid: KID.to_owned(),
@@ -64,11 +75,15 @@ struct AgentRow {
     role: String,
 }
 
-async fn read_personas(cluster: &LocalCluster, base: &str) -> Result<Personas> {
+async fn read_personas(cluster: &LocalCluster, base: &str, staff: &[String]) -> Result<Personas> {
     let queues = cluster.admin(1, Method::GET, &format!("{base}/queues"), None).await?;
-    let agents = cluster
+    let mut agents = cluster
         .admin(1, Method::GET, &format!("{base}/agents?limit=500"), None)
         .await?;
+    // People whom the user invited in an earlier run are not simulated.
+    if let Some(agents) = agents["agents"].as_array_mut() {
+        agents.retain(|agent| staff.iter().any(|name| agent["settings"]["name"] == *name));
+    }
     who_is_who(&queues["queues"], &agents["agents"])
 }
 
@@ -85,6 +100,7 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
     }
     for agent in agents {
         let AgentRow { name, queues, role } = agent.settings;
+        personas.agents.insert(name.clone(), agent.id);
         if queues.contains(&yours) {
             personas.yours.clone_from(&name);
         } else {
@@ -120,7 +136,7 @@ mod tests {
     fn user_has_a_reserved_agent_and_queue() {
         let queues = json!([
             {"id": QueueId(1), "settings": {"name": "sales"}},
-            {"id": QueueId(2), "settings": {"name": "yours"}},
+            {"id": QueueId(2), "settings": {"name": "Website"}},
         ]);
         let agents = json!([
             {"id": AgentId(1), "settings": {"name": "hana", "queues": [QueueId(1)], "role": "supervisor"}},
@@ -136,7 +152,7 @@ mod tests {
 
     #[test]
     fn sample_tenant_meets_the_demo_requirements() {
-        let file = TenantFile::parse("sample", SAMPLE, []).unwrap();
+        let file = tenant_file("http://127.0.0.1:1", "127.0.0.1:2", "a-provider-secret").unwrap();
         let yours = file
             .queues
             .iter()
@@ -164,12 +180,9 @@ mod tests {
             classified.unwrap().classification
         };
         assert_eq!(
-            classification(super::super::VISITOR)
-                .queues
-                .first()
-                .map(|queue| queue.0),
+            classification("visitor-1").queues.first().map(|queue| queue.0),
             Some(yours),
-            "the chat link's customer is routed to the user's queue"
+            "a visitor of the sample shop is routed to the user's queue"
         );
         assert_ne!(
             classification("keiko 1").queues.first().map(|queue| queue.0),

@@ -200,7 +200,7 @@ impl Practice {
             .first()
             .context("no API URL was given for the practice session")?;
         let token = self.issuer.token(Role::Agent, &self.wanted.agent)?;
-        Ok(format!("{}/workspace#token={token}", url.trim_end_matches('/')))
+        Ok(format!("{}/inbox#token={token}", url.trim_end_matches('/')))
     }
 
     /// Waits until the agent is available, then runs all scripted customers and returns their outcomes. `tell` is

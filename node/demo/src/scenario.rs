@@ -1,227 +1,128 @@
-//! Scripts for the demo's simulated customers and agents. No message text repeats within a conversation.
+//! The sample shop's customers and what they say.
 
-use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use rand::Rng;
-use rand::seq::IndexedRandom;
+use serde::Deserialize;
 
-use protocol::frames::Attribute;
-
-/// A language of the sample tenant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Language {
-    /// English, with the attribute value `en`.
-    English,
-    /// Japanese, with the attribute value `ja`.
-    Japanese,
-    /// German, with the attribute value `de`.
-    German,
+/// The contents of `shop/stories.toml`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Stories {
+    /// The request bodies that create the companies.
+    pub companies: Vec<serde_json::Value>,
+    pub dialogs: Vec<Dialog>,
+    pub tickets: Vec<Ticket>,
 }
 
-/// The identity and script of a simulated customer.
-#[derive(Clone, Debug)]
-pub(super) struct Visitor {
-    /// The customer's unique name, used as the token's subject.
+pub(super) static STORIES: LazyLock<Stories> =
+    LazyLock::new(|| toml::from_str(include_str!("shop/stories.toml")).expect("the tests parse this file"));
+
+/// A complete conversation, for the history and for live chats.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Dialog {
+    pub queue: String,
+    /// The language's code, or `None` for English.
+    pub language: Option<String>,
+    pub subject: String,
+    pub tags: Vec<String>,
+    pub disposition: Option<String>,
+    /// The messages of the customer and the agent in turn. The customer writes the first and the last.
+    pub turns: Vec<String>,
+}
+
+/// An open email or messaging conversation.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Ticket {
+    /// Whether it arrives while the demo runs, instead of before.
+    pub later: bool,
     pub name: String,
-    /// The conversation attributes that the routing rules evaluate.
-    pub attributes: BTreeMap<String, Attribute>,
-    /// The trusted attributes in the customer's token.
-    pub signed: BTreeMap<String, Attribute>,
-    /// The customer's messages, in order. The first one starts the conversation.
-    pub lines: Vec<&'static str>,
-    /// The extra message that the customer sends after a node is killed, to measure the failover delay.
-    pub still_there: &'static str,
-    /// The customer's final message.
-    pub thanks: &'static str,
+    pub email: String,
+    /// The messaging channel, or `None` for email.
+    pub channel: Option<String>,
+    /// The customer's address on the messaging channel.
+    pub address: String,
+    pub subject: Option<String>,
+    pub queue: Option<String>,
+    pub assignee: Option<String>,
+    pub team: Option<String>,
+    pub status: Option<String>,
+    pub priority: Option<u8>,
+    pub tags: Vec<String>,
+    pub turns: Vec<String>,
+    /// A note in which the supervisor mentions the person who runs the demo.
+    pub mention: Option<String>,
 }
 
-const NAMES: [&str; 18] = [
-    "Akira", "Beatriz", "Carlos", "Dilnoza", "Emi", "Farid", "Giulia", "Haruto", "Ines", "Jonas", "Keiko", "Leila",
-    "Mehmet", "Nadia", "Oskar", "Priya", "Rosa", "Sota",
-];
-
-struct Topic {
-    name: &'static str,
-    english: &'static [&'static str],
-    japanese: &'static [&'static str],
-    german: &'static [&'static str],
+/// A simulated customer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Customer {
+    pub name: String,
+    pub email: String,
 }
 
-const TOPICS: [Topic; 4] = [
-    Topic {
-        name: "support",
-        english: &[
-            "Hello, my kettle switches itself off after ten seconds.",
-            "Yes, I have cleaned it. It is the blue one.",
-            "It began yesterday evening.",
-            "The lamp blinks three times.",
-            "Now it stays on!",
-        ],
-        japanese: &[
-            "こんにちは。ケトルが十秒で切れてしまいます。",
-            "はい、掃除しました。青いモデルです。",
-            "昨日の夜からです。",
-            "ランプが三回点滅します。",
-            "あ、動きました!",
-        ],
-        german: &[
-            "Guten Tag, mein Wasserkocher geht nach zehn Sekunden aus.",
-            "Ja, entkalkt habe ich ihn. Es ist der blaue.",
-            "Seit gestern Abend.",
-            "Die Lampe blinkt dreimal.",
-            "Jetzt bleibt er an!",
-        ],
-    },
-    Topic {
-        name: "billing",
-        english: &[
-            "I was charged twice for my order.",
-            "The number is 20431.",
-            "Both on the same day, yes.",
-            "Into the same account, please.",
-        ],
-        japanese: &[
-            "同じ注文で二回請求されました。",
-            "番号は20431です。",
-            "はい、同じ日です。",
-            "同じ口座にお願いします。",
-        ],
-        german: &[
-            "Meine Bestellung wurde zweimal abgebucht.",
-            "Die Nummer ist 20431.",
-            "Beide am selben Tag, ja.",
-            "Auf dasselbe Konto, bitte.",
-        ],
-    },
-    Topic {
-        name: "product",
-        english: &[
-            "Is the large teapot dishwasher-safe?",
-            "And does the lid stay on while pouring?",
-            "How long is delivery?",
-            "Do you have it in green?",
-        ],
-        japanese: &[
-            "大きい急須は食洗機で洗えますか?",
-            "注ぐとき、ふたは外れませんか?",
-            "配送は何日くらいですか?",
-            "緑色はありますか?",
-        ],
-        german: &[
-            "Darf die große Teekanne in die Spülmaschine?",
-            "Und hält der Deckel beim Gießen?",
-            "Wie lange dauert die Lieferung?",
-            "Gibt es sie in Grün?",
-        ],
-    },
-    Topic {
-        name: "order",
-        english: &[
-            "I would like twelve cups for a wedding.",
-            "By the end of the month.",
-            "With an engraving, if that is possible.",
-            "The names are on their way by mail.",
-        ],
-        japanese: &[
-            "結婚式用にカップを十二個お願いしたいです。",
-            "今月末までに。",
-            "できれば名入れで。",
-            "名前はメールで送ります。",
-        ],
-        german: &[
-            "Ich hätte gern zwölf Tassen für eine Hochzeit.",
-            "Bis Ende des Monats.",
-            "Mit Gravur, wenn es geht.",
-            "Die Namen schicke ich per Mail.",
-        ],
-    },
-];
-
-/// Generates a simulated customer with a random name, language and topic. `number` and `run` are included in the name
-/// to make it unique.
-pub(super) fn visitor(number: u64, run: u32, rng: &mut impl Rng) -> Visitor {
-    let name = NAMES.choose(rng).unwrap_or(&NAMES[0]);
-    let topic = TOPICS.choose(rng).unwrap_or(&TOPICS[0]);
-    let (language, code) = match rng.random_range(0..10) {
-        0..5 => (Language::English, "en"),
-        5..8 => (Language::Japanese, "ja"),
-        _ => (Language::German, "de"),
-    };
-    let lines = match language {
-        Language::English => topic.english,
-        Language::Japanese => topic.japanese,
-        Language::German => topic.german,
-    };
-    let thanks = match language {
-        Language::English => "Thank you, that is all!",
-        Language::Japanese => "ありがとうございました。",
-        Language::German => "Vielen Dank, das war alles!",
-    };
-    let still_there = match language {
-        Language::English => "Are you still there?",
-        Language::Japanese => "まだいらっしゃいますか?",
-        Language::German => "Sind Sie noch da?",
-    };
-    let text = |text: &str| Attribute::Text(text.to_owned());
-    let mut attributes = BTreeMap::from([
-        ("topic".to_owned(), text(topic.name)),
-        ("language".to_owned(), text(code)),
-    ]);
-    let signed = BTreeMap::from([("vip".to_owned(), Attribute::Bool(rng.random_range(0..12) == 0))]);
-    if topic.name == "order" {
-        let total = rng.random_range(40..400);
-        attributes.insert("cart_total".to_owned(), Attribute::Number(total));
-    }
-    let count = rng.random_range(2..=lines.len());
-    Visitor {
-        name: format!("{} {run:04x}-{number}", name.to_lowercase()),
-        attributes,
-        signed,
-        lines: lines[..count].to_vec(),
-        still_there,
-        thanks,
+impl Customer {
+    /// Returns the customer ID, which is the same on all channels.
+    pub(super) fn id(&self) -> String {
+        self.email.replace('@', ".")
     }
 }
 
-/// Returns the language in the conversation's `language` attribute. The default is English.
-pub(super) fn language(attributes: &BTreeMap<String, Attribute>) -> Language {
-    match attributes.get("language") {
-        Some(Attribute::Text(code)) if code == "ja" => Language::Japanese,
-        Some(Attribute::Text(code)) if code == "de" => Language::German,
-        _ => Language::English,
+impl Ticket {
+    pub(super) fn customer(&self) -> Customer {
+        Customer {
+            name: self.name.clone(),
+            email: self.email.clone(),
+        }
     }
 }
 
-/// Returns the text of a simulated agent's `n`th reply, counting from 0. It includes the agent's name, so that no two
-/// agents send the same text.
-pub(super) fn answer(language: Language, n: usize, agent: &str) -> String {
-    let lines: &[&str] = match language {
-        Language::English => &[
-            "Good day, I am glad to help. Tell me a little more?",
-            "Thank you. One moment, I am looking.",
-            "I see it here.",
-            "That can be done.",
-            "You will get a confirmation in a minute.",
-        ],
-        Language::Japanese => &[
-            "お問い合わせありがとうございます。詳しく教えていただけますか?",
-            "ありがとうございます。少々お待ちください。",
-            "確認できました。",
-            "はい、承ります。",
-            "確認のメールをお送りします。",
-        ],
-        Language::German => &[
-            "Guten Tag, ich helfe gern. Erzählen Sie mir etwas mehr?",
-            "Danke. Einen Augenblick, ich sehe nach.",
-            "Ich sehe es hier.",
-            "Das lässt sich machen.",
-            "Sie bekommen gleich eine Bestätigung.",
-        ],
-    };
-    match (n, lines.get(n)) {
-        (0, Some(line)) => format!("{line} ({agent})"),
-        (_, Some(line)) => format!("{line} ({agent}, {n})"),
-        (_, None) => format!("{} ({agent}, {n})", lines[n % lines.len()]),
+impl Dialog {
+    pub(super) fn choose(random: &mut impl Rng) -> &'static Self {
+        &STORIES.dialogs[random.random_range(0..STORIES.dialogs.len())]
+    }
+
+    /// Returns one of the shop's customers who speak the dialog's language.
+    pub(super) fn choose_customer(&self, random: &mut impl Rng) -> Customer {
+        let (given, family) = match self.language.as_deref() {
+            Some("ja") => ("Haruto Keiko Sota Yui Ren", "Sato Ito Kobayashi Watanabe"),
+            Some("de") => ("Jonas Lena Felix Marie", "Becker Fischer Wagner"),
+            _ => (
+                "Amara Chen Dalia Elif Farid Grace Ines Liam Maya Noah Olga",
+                "Adeyemi Costa Dubois Evans Garcia Khan Novak",
+            ),
+        };
+        let [given, family] = [given, family].map(|names| {
+            let names: Vec<&str> = names.split(' ').collect();
+            names[random.random_range(0..names.len())]
+        });
+        Customer {
+            name: format!("{given} {family}"),
+            email: format!("{given}.{family}@mail.example").to_lowercase(),
+        }
+    }
+
+    /// Returns the dialog with its placeholders filled in.
+    pub(super) fn personalize(&self, customer: &Customer, random: &mut impl Rng) -> Self {
+        let order = random.random_range(40_000..49_000_u32).to_string();
+        let given_name = customer.name.split(' ').next().unwrap_or_default();
+        let fill = |text: &String| text.replace("{order}", &order).replace("{name}", given_name);
+        Self {
+            subject: fill(&self.subject),
+            turns: self.turns.iter().map(fill).collect(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the message that the customer sends after a node is killed, to measure the failover delay.
+    pub(super) fn still_there(&self) -> &'static str {
+        match self.language.as_deref() {
+            Some("ja") => "まだいらっしゃいますか？",
+            Some("de") => "Sind Sie noch da?",
+            _ => "Are you still there?",
+        }
     }
 }
 
@@ -229,43 +130,16 @@ pub(super) fn answer(language: Language, n: usize, agent: &str) -> String {
 mod tests {
     use std::collections::HashSet;
 
-    use rand::SeedableRng;
-    use rand::rngs::SmallRng;
-
     use super::*;
 
     #[test]
-    fn message_texts_do_not_repeat() {
-        let mut rng = SmallRng::seed_from_u64(1);
-        for number in 0..500 {
-            let visitor = visitor(number, 1, &mut rng);
-            let mut lines: HashSet<&str> = visitor.lines.iter().copied().collect();
-            assert!(visitor.lines.len() >= 2);
-            assert!(lines.insert(visitor.thanks));
-            assert_eq!(lines.len(), visitor.lines.len() + 1);
+    fn dialogs_end_with_the_customer_and_repeat_no_text() {
+        let random = &mut rand::rng();
+        for dialog in &STORIES.dialogs {
+            let Dialog { turns, .. } = dialog.personalize(&dialog.choose_customer(random), random);
+            assert!(turns.len() >= 3 && turns.len() % 2 == 1, "{turns:?}");
+            assert_eq!(turns.iter().collect::<HashSet<_>>().len(), turns.len());
+            assert!(!turns.concat().contains('{'), "{turns:?}");
         }
-        for language in [Language::English, Language::Japanese, Language::German] {
-            let said: HashSet<String> = (0..40)
-                .flat_map(|n| ["aiko", "emil"].map(|agent| answer(language, n, agent)))
-                .collect();
-            assert_eq!(said.len(), 80);
-        }
-    }
-
-    #[test]
-    fn visitors_have_varied_attributes_and_unique_names() {
-        let mut rng = SmallRng::seed_from_u64(2);
-        let visitors: Vec<Visitor> = (0..500).map(|number| visitor(number, 1, &mut rng)).collect();
-        for language in ["en", "ja", "de"] {
-            let speaks = Attribute::Text(language.to_owned());
-            assert!(
-                visitors.iter().any(|v| v.attributes["language"] == speaks),
-                "{language}"
-            );
-        }
-        assert!(visitors.iter().any(|v| v.signed["vip"] == Attribute::Bool(true)));
-        assert!(visitors.iter().any(|v| v.attributes.contains_key("cart_total")));
-        let names: HashSet<&str> = visitors.iter().map(|v| v.name.as_str()).collect();
-        assert_eq!(names.len(), visitors.len());
     }
 }

@@ -24,7 +24,7 @@ struct Tracked {
     answered: bool,
 }
 
-/// The counters shown on the demo page and in the final summary.
+/// The counters shown in the cluster panel and in the final summary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Totals {
     /// The number of conversations that simulated customers started.
@@ -79,7 +79,7 @@ pub(super) struct Outage {
 const OUTAGE_WINDOW: Duration = Duration::from_secs(5);
 /// The maximum number of fault descriptions that are stored.
 const FAULTS_MAX: usize = 100;
-/// The length of the throughput history on the demo page, in seconds.
+/// The length of the throughput history in the cluster panel, in seconds.
 const HISTORY_S: usize = 60;
 /// The maximum number of conversations that are tracked at once.
 const OPEN_MAX: usize = 20_000;

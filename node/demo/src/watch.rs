@@ -1,11 +1,10 @@
-//! Polls the admin API for the status of the nodes and for the sample tenant's queues and agents.
+//! Polls the admin API for the status of the nodes.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use routing::ids::AgentId;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -16,7 +15,7 @@ use local_cluster::LocalCluster;
 use protocol::status::{ShardBody, StatusBody};
 use runtime::clock::now_ms;
 
-/// The node processes, shared by the demo page, the status poller and the auditor.
+/// The node processes, shared by the cluster panel, the status poller and the auditor.
 pub(super) type Nodes = Arc<tokio::sync::Mutex<LocalCluster>>;
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -24,7 +23,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(300);
 /// election can be measured accurately.
 const LOOK_EVERY_CLOSELY: Duration = Duration::from_millis(25);
 const CLOSELY_FOR: Duration = Duration::from_secs(3);
-const TENANT_EVERY: Duration = Duration::from_secs(1);
 const ANSWER_WITHIN: Duration = Duration::from_millis(800);
 
 /// The most recently polled status of a node.
@@ -46,23 +44,6 @@ pub(super) struct NodeSeen {
     pub lag: BTreeMap<u32, u64>,
 }
 
-/// The most recently polled backlog of a queue.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct QueueSeen {
-    name: String,
-    waiting: u64,
-    oldest_since_ms: Option<u64>,
-}
-
-/// The most recently polled presence and workload of an agent.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct AgentSeen {
-    name: String,
-    presence: String,
-    conversations: u64,
-    yours: bool,
-}
-
 /// The most recently polled state of the cluster and the sample tenant.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Seen {
@@ -72,15 +53,9 @@ pub(super) struct Seen {
     pub leaders: BTreeMap<u32, (u64, u64)>,
     /// The shard that hosts the sample tenant, or `None` before the first successful poll.
     pub tenant_shard: Option<u64>,
-    /// The backlog of each of the sample tenant's queues.
-    pub queues: Vec<QueueSeen>,
-    /// The presence and workload of each of the sample tenant's agents.
-    pub agents: Vec<AgentSeen>,
-    /// The number of conversations in each phase.
-    pub phases: BTreeMap<String, u64>,
 }
 
-/// The cluster state that the poller updates and the demo page reads.
+/// The cluster state that the poller updates and the cluster panel reads.
 pub(super) type SharedView = Arc<Mutex<Seen>>;
 
 struct Watch {
@@ -93,9 +68,6 @@ struct Watch {
     was_alive: BTreeMap<u64, bool>,
     /// The last known leader and term of each shard, retained while the shard has no leader.
     led: BTreeMap<u32, (u64, u64)>,
-    /// The last logged customer and phase of each conversation, by conversation ID. It covers only the queue reserved
-    /// for the person running the demo.
-    yours_told: HashMap<String, String>,
 }
 
 /// Polls the cluster and updates `view` until the future is dropped.
@@ -115,19 +87,12 @@ pub(super) async fn run(fixture: Arc<Fixture>, nodes: Nodes, view: SharedView) -
         key,
         was_alive: BTreeMap::new(),
         led: BTreeMap::new(),
-        yours_told: HashMap::new(),
     };
     let mut nudges = watch.fixture.nudge.subscribe();
     let mut closely_until = Instant::now();
-    let mut tenant_at = Instant::now();
     loop {
         watch.look().await;
-        if Instant::now() >= tenant_at {
-            tenant_at = Instant::now() + TENANT_EVERY;
-            if let Err(error) = watch.look_at_tenant().await {
-                tracing::debug!(%error, "failed to poll the sample tenant");
-            }
-        }
+        watch.find_tenant_shard().await;
         let every = if Instant::now() < closely_until {
             LOOK_EVERY_CLOSELY
         } else {
@@ -193,7 +158,7 @@ impl Watch {
         for node in nodes {
             match self.was_alive.insert(node.id, node.alive) {
                 Some(true) if !node.alive => {
-                    // A kill from the demo page has already been logged, with its exact time.
+                    // A kill from the cluster panel has already been logged, with its exact time.
                     let told = self.fixture.tracker.outage();
                     if told.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
                         self.fixture.tracker.outage_begins(node.id, now_ms());
@@ -231,112 +196,14 @@ impl Watch {
         }
     }
 
-    /// Sends a GET request to each responsive node in turn, and returns the first successful response.
-    async fn ask_any(&self, path: &str) -> anyhow::Result<Value> {
-        let up = self
-            .view
-            .lock()
-            .nodes
-            .iter()
-            .filter(|node| node.answers)
-            .map(|node| node.id)
-            .collect::<Vec<_>>();
-        let mut last = anyhow::anyhow!("no node is responding");
-        for id in up {
-            match self.get(id, path).await {
-                Ok(value) => return Ok(value),
-                Err(error) => last = error,
+    async fn find_tenant_shard(&self) {
+        let path = format!("/v1/admin/tenants/{}", self.fixture.issuer.tenant);
+        for id in self.admin_urls.keys() {
+            let is_known = self.view.lock().tenant_shard.is_some();
+            if !is_known && let Ok(tenant) = self.get(*id, &path).await {
+                self.view.lock().tenant_shard = tenant["shard"].as_u64();
             }
         }
-        Err(last)
-    }
-
-    async fn look_at_tenant(&mut self) -> anyhow::Result<()> {
-        let base = format!("/v1/admin/tenants/{}", self.fixture.issuer.tenant);
-        let tenant = self.ask_any(&base).await?;
-        let queues = self.ask_any(&format!("{base}/queues")).await?;
-        let agents = self.ask_any(&format!("{base}/agents?limit=500")).await?;
-        let mut phases: BTreeMap<String, u64> = BTreeMap::new();
-        let queues: Vec<QueueSeen> = array(&queues["queues"]).map(queue_seen).collect();
-        phases.insert("waiting".to_owned(), queues.iter().map(|queue| queue.waiting).sum());
-        let mut seen = Vec::new();
-        for agent in array(&agents["agents"]) {
-            let id: Option<AgentId> = agent["id"].as_str().and_then(|id| id.parse().ok());
-            let name = agent["settings"]["name"].as_str().unwrap_or_default().to_owned();
-            let Some(id) = id else { continue };
-            let held = self
-                .ask_any(&format!("{base}/conversations?agent={id}&limit=500"))
-                .await?;
-            let held: Vec<&Value> = array(&held["conversations"]).collect();
-            for conversation in &held {
-                let phase = conversation["phase"].as_str().unwrap_or("?").to_owned();
-                *phases.entry(phase).or_default() += 1;
-            }
-            let yours = name == self.fixture.personas.yours;
-            if yours {
-                self.log_user_conversations(&held);
-            }
-            seen.push(AgentSeen {
-                name,
-                presence: presence(&agent["presence"]),
-                conversations: held.len() as u64,
-                yours,
-            });
-        }
-        let mut view = self.view.lock();
-        view.tenant_shard = tenant["shard"].as_u64();
-        view.queues = queues;
-        view.agents = seen;
-        view.phases = phases;
-        Ok(())
-    }
-
-    fn log_user_conversations(&mut self, held: &[&Value]) {
-        let now: HashMap<String, String> = held
-            .iter()
-            .map(|conversation| {
-                let text = |key: &str| conversation[key].as_str().unwrap_or_default().to_owned();
-                (text("conversation"), format!("{} {}", text("customer"), text("phase")))
-            })
-            .collect();
-        for (id, told) in &now {
-            if self.yours_told.get(id) != Some(told) {
-                let (customer, phase) = told.rsplit_once(' ').unwrap_or((told, ""));
-                let (kind, text) = match phase {
-                    "offered" => (Kind::Offered, format!("{customer} is offered to you")),
-                    "assigned" => (Kind::Assigned, format!("You are assigned to {customer}")),
-                    "wrap_up" => (Kind::Closed, format!("Your conversation with {customer} is in wrap-up")),
-                    other => (Kind::Agent, format!("Your conversation with {customer}: {other}")),
-                };
-                self.fixture.ticker.log_activity(kind, text);
-            }
-        }
-        self.yours_told = now;
-    }
-}
-
-fn array(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().map(Vec::as_slice).unwrap_or_default().iter()
-}
-
-fn queue_seen(queue: &Value) -> QueueSeen {
-    QueueSeen {
-        name: queue["settings"]["name"].as_str().unwrap_or_default().to_owned(),
-        waiting: queue["waiting"].as_u64().unwrap_or(0),
-        oldest_since_ms: queue["oldest_since_ms"].as_u64(),
-    }
-}
-
-/// Formats a presence such as `"available"` or `{"away": "tea"}` for display.
-fn presence(value: &Value) -> String {
-    match value {
-        Value::String(word) => word.clone(),
-        Value::Object(object) => match object.iter().next() {
-            Some((word, Value::String(reason))) if !reason.is_empty() => format!("{word}: {reason}"),
-            Some((word, _)) => word.clone(),
-            None => "?".to_owned(),
-        },
-        _ => "?".to_owned(),
     }
 }
 
@@ -444,12 +311,5 @@ mod tests {
             node(2, json!([shard("follower", 4, "ab")])),
         ];
         assert_eq!(differing(&other), [(1, 8)]);
-    }
-
-    #[test]
-    fn presence_is_formatted_for_display() {
-        assert_eq!(presence(&json!("available")), "available");
-        assert_eq!(presence(&json!({"away": "tea"})), "away: tea");
-        assert_eq!(presence(&json!({"disconnected": {"until_ms": 5}})), "disconnected");
     }
 }

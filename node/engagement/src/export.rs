@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::message_text::text_and_choices;
 use engine::service::commands::Start;
 use engine::service::reads::visible_entries;
 use engine::service::receipt::ReceiptBody;
@@ -290,7 +291,9 @@ impl ConversationExport {
         for entry in &self.entries {
             let who = |agent: &AgentId| self.name(&Party::Agent { agent: *agent }, &name_of);
             let line = match &entry.content {
-                EntryContent::Message { author, body } => format!("{}: {}", self.name(author, &name_of), body.text),
+                EntryContent::Message { author, body } => {
+                    format!("{}: {}", self.name(author, &name_of), text_and_choices(body).0)
+                }
                 EntryContent::Note { agent, api_key, body } => {
                     let author = note_author(*agent, api_key.as_deref());
                     format!("{} (note): {}", self.name(&author, &name_of), body.text)
@@ -304,6 +307,8 @@ impl ConversationExport {
                 }
                 EntryContent::TookOver { agent } => format!("* {} took over", who(agent)),
                 EntryContent::Moved { .. } => "* moved to another queue".to_owned(),
+                EntryContent::Updated { .. } => "* updated".to_owned(),
+                EntryContent::Merged { number, .. } => format!("* merged with #{number}"),
                 EntryContent::Paused => "* paused".to_owned(),
                 EntryContent::Resumed => "* resumed".to_owned(),
                 EntryContent::Closed { .. } => "* closed".to_owned(),
@@ -315,6 +320,7 @@ impl ConversationExport {
                     format!("* rated {rating} of 5{}", comment.collect::<String>())
                 }
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
+                EntryContent::ChannelChanged { channel } => format!("* continued by {channel}"),
                 EntryContent::Identified { was } => format!("* the customer was identified (previously {was})"),
                 EntryContent::Sender {
                     of,

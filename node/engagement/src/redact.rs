@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
+use engine::message_text::text_and_choices;
 use engine::query::{self, FileState, is_full};
-use engine::service::message_text::text_and_choices;
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -99,7 +99,10 @@ pub async fn redact_entry(
     if let EntryKind::File { file, .. } = entry.kind {
         delete_file(&state, &identity, file).await?;
     }
-    if matches!(entry.kind, EntryKind::Message { .. } | EntryKind::File { .. }) {
+    if matches!(
+        entry.kind,
+        EntryKind::Message { .. } | EntryKind::File { private: false, .. }
+    ) {
         delete_original_emails(&state, &identity, conversation, seq).await?;
     }
     for copy in &copies {
@@ -136,6 +139,9 @@ fn redaction(
             let detail = "redact the email's message instead, or delete this file";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
+        EntryKind::File {
+            name, private: true, ..
+        } => (RedactedKind::Note(identity.principal()), Text::plain(name.as_str())),
         EntryKind::File { author, name, .. } => (RedactedKind::Message(author.clone()), Text::plain(name.as_str())),
         _ => {
             let detail = "only messages, notes and attachments can be redacted";

@@ -91,7 +91,8 @@ pub async fn post_chat_survey(
     let all = list_resources(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
         let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
-        let fits = view.answered_at_ms.is_some() && said.delayed.is_none() && said.is_for(view.queue);
+        let is_discarded = view.spam || view.merged_into.is_some();
+        let fits = view.answered_at_ms.is_some() && !is_discarded && said.delayed.is_none() && said.is_for(view.queue);
         fits.then_some((version.resource.name, said))
     });
     let survey = match found {

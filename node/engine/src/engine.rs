@@ -54,7 +54,7 @@ use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
     ARCHIVE, LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
-    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, WAIT_FOR_FEED,
+    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
@@ -905,6 +905,14 @@ impl Service for NodeService {
                 {
                     // Browsers resend unanswered signals.
                     let _ = supervisor.post(SupervisorMessage::Signal(frame));
+                }
+            }
+            VIEWING => {
+                if let Ok(frame) = codec::decode::<ViewingFrame>(&body, 1024)
+                    && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
+                {
+                    // Viewers repeat their activity.
+                    let _ = supervisor.post(SupervisorMessage::Viewing(frame));
                 }
             }
             TYPING => {

@@ -170,6 +170,11 @@ fn customer_changed(
     number: Option<CustomerNumber>,
     record: Option<ContactUpdateRecord>,
 ) -> EventPayload {
+    let contact_key = number.map(contact_key).unwrap_or_default();
+    if customer.is_company() {
+        let company = customer.0;
+        return EventPayload::CompanyChanged { company, contact_key };
+    }
     let (mut fields, mut address, mut merge) = (BTreeMap::new(), None, None);
     match record.map(|record| record.update) {
         Some(ContactUpdate::Fields(values)) => fields = changes::public_values(values),
@@ -191,7 +196,7 @@ fn customer_changed(
     }
     EventPayload::CustomerChanged {
         customer: unless_erased(customer),
-        contact_key: number.map(contact_key).unwrap_or_default(),
+        contact_key,
         fields,
         address,
         merge,

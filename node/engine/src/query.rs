@@ -24,6 +24,7 @@ mod facts;
 pub mod feedback;
 mod files;
 mod import;
+mod inbox;
 mod index_source;
 mod kpis;
 mod leader;
@@ -40,6 +41,7 @@ mod search;
 mod segments;
 mod settings;
 mod stored;
+mod summary;
 
 use std::collections::BTreeMap;
 
@@ -68,6 +70,7 @@ pub use crate::query::evicted::*;
 pub use crate::query::facts::*;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
+pub use crate::query::inbox::*;
 pub use crate::query::kpis::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
@@ -81,6 +84,7 @@ pub use crate::query::resources::*;
 pub use crate::query::scores::*;
 pub use crate::query::search::*;
 pub use crate::query::settings::*;
+pub use crate::query::summary::*;
 
 /// A read-only request to a tenant's state. The `queries!` macro in this module generates the implementations.
 pub trait Query: Into<AnyQuery> + Send + 'static {
@@ -295,6 +299,9 @@ queries! {
         ImportCount: Plain -> u64,
         ImportCheck: Scan -> Vec<ImportTarget>,
         ResolveNames: Plain -> Vec<ResolvedName>,
+        Summarize: Plain -> RowSummary,
+        SavedViews: Plain -> Vec<(routing::ids::ViewId, routing::saved_views::SavedView)>,
+        InboxChanges: Plain -> InboxDelta,
     }
     leader {
         Explain -> RoutingExplanation,
@@ -306,6 +313,7 @@ queries! {
         Search -> FoundConversations,
         SearchContacts -> FoundContacts,
         IndexStatus -> IndexReport,
+        CountConversations -> Vec<Option<u64>>,
     }
 }
 

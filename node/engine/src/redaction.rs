@@ -166,6 +166,11 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         Command::PlaceHold { reason, .. } => vec![Identifier(reason)],
         Command::SetExternalParticipant { name, .. } => vec![Identifier(name)],
         Command::ChangeTags { add, .. } => vec![Tags(add)],
+        Command::UpdateConversation { update, .. } => {
+            let mut all = vec![AttributeChanges(&mut update.attributes), Tags(&mut update.add_tags)];
+            all.extend(update.disposition.iter_mut().map(|text| Text(text, NAME_MAX_BYTES)));
+            all
+        }
         // A part of a file cannot be read on its own. The email channel redacts its files before it stores them.
         Command::AppendFile { .. } => Vec::new(),
         // These contain only configuration, IDs, numbers and text that kaiwa writes.
@@ -176,6 +181,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::RemoveSkill { .. }
         | Command::PutAgent { .. }
         | Command::RemoveAgent { .. }
+        | Command::SetAgentDisabled { .. }
         | Command::PutRules { .. }
         | Command::MarkRead { .. }
         | Command::Pause { .. }
@@ -187,6 +193,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Transfer { .. }
         | Command::Pull { .. }
         | Command::AssignManually { .. }
+        | Command::MergeConversations { .. }
         | Command::SignOut { .. }
         | Command::ConnectionsLost { .. }
         | Command::ConnectionsBack { .. }
@@ -224,6 +231,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }
         | Command::SkipRestore { .. }
+        | Command::ChangeChannel(_)
         | Command::CountRepeats(_)
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }
@@ -231,6 +239,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::RecordView { .. }
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }
+        | Command::PutView { .. }
         | Command::RequestHuman { .. }
         | Command::Reroute { .. }
         | Command::SetPushSubscription { .. } => Vec::new(),
@@ -359,6 +368,7 @@ mod tests {
                 by,
                 name: format!("{CARD}.png"),
                 bytes: 1,
+                private: false,
             },
             Command::Close {
                 conversation,
@@ -375,6 +385,19 @@ mod tests {
                 conversation,
                 rating: 5,
                 comment: Some(card()),
+            },
+            Command::UpdateConversation {
+                conversation,
+                editor: routing::helpdesk::Editor {
+                    by: routing::command::Principal::Admin("root".to_owned()),
+                    supervising: true,
+                },
+                update: Box::new(routing::helpdesk::Update {
+                    attributes: [("subject".to_owned(), Some(routing::command::Value::Text(card())))].into(),
+                    add_tags: [card()].into(),
+                    disposition: Some(card()),
+                    ..Default::default()
+                }),
             },
             Command::ChangeTags {
                 conversation,

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use cluster::codec;
+use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
 use routing::event::{AgentItem, ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
@@ -43,6 +44,9 @@ pub const WAIT_FOR_FEED: u16 = 1008;
 
 /// The one-way frame that carries a WebRTC [`SignalFrame`] to a shard's leader.
 pub const SIGNAL: u16 = 1010;
+
+/// The one-way frame that carries a [`ViewingFrame`] to a shard's leader.
+pub const VIEWING: u16 = 1011;
 
 /// The RPC that copies objects of the archive between nodes and controls its workers.
 pub const ARCHIVE: u16 = 1020;
@@ -161,6 +165,8 @@ pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentIt
     AgentItem(I),
     /// A WebRTC signaling message from a participant.
     Signal(ConversationId, Reader, Arc<str>),
+    /// An agent has the conversation on screen. Only staff may receive this.
+    Viewing(ConversationId, AgentId, ViewerActivity),
 }
 
 /// A [`WirePush`] that borrows its content. Both have the same encoding.
@@ -174,6 +180,7 @@ impl WirePushRef<'_> {
             WirePushKind::Conversation(view) => WirePushKind::Conversation(view.clone().into()),
             WirePushKind::Read(id, reader, seq) => WirePushKind::Read(id, reader, seq),
             WirePushKind::Typing(id, who, typing) => WirePushKind::Typing(id, who, typing),
+            WirePushKind::Viewing(id, agent, activity) => WirePushKind::Viewing(id, agent, activity),
             WirePushKind::AgentItem(item) => WirePushKind::AgentItem(item.clone().into()),
             WirePushKind::Signal(id, who, ref signal) => WirePushKind::Signal(id, who, signal.clone()),
         };
@@ -195,7 +202,9 @@ where
         match self {
             Self::Entry(entry) => Followed::Conversation(entry.conversation),
             Self::Conversation(view) => Followed::Conversation(view.conversation),
-            Self::Read(id, ..) | Self::Typing(id, ..) | Self::Signal(id, ..) => Followed::Conversation(*id),
+            Self::Read(id, ..) | Self::Typing(id, ..) | Self::Signal(id, ..) | Self::Viewing(id, ..) => {
+                Followed::Conversation(*id)
+            }
             Self::AgentItem(item) => Followed::Agent(item.agent),
         }
     }
@@ -229,6 +238,21 @@ pub struct TypingFrame {
     pub who: Reader,
     /// Whether the participant is typing now.
     pub typing: bool,
+}
+
+/// A viewer's activity that is sent to a shard's leader. It is relayed without being written to the Raft log.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ViewingFrame {
+    /// The shard that stores the conversation.
+    pub shard: u32,
+    /// The tenant that owns the conversation.
+    pub tenant: TenantId,
+    /// The conversation that is on screen.
+    pub conversation: ConversationId,
+    /// The viewer.
+    pub agent: AgentId,
+    /// What the viewer is doing.
+    pub activity: ViewerActivity,
 }
 
 /// Decodes a frame from [`crate::actors::fan_out::FanOut`] into its header and live updates. Returns `None` if the

@@ -9,11 +9,11 @@ pub mod backend;
 pub mod blocklist;
 pub mod classify;
 pub mod commands;
+pub mod companies;
 pub mod cpu_slots;
 pub mod credentials;
 pub mod import;
 pub mod members;
-pub mod message_text;
 pub mod privacy;
 pub mod reads;
 pub mod receipt;
@@ -21,6 +21,8 @@ pub mod redact_errors;
 pub mod request_key;
 pub mod scope;
 pub mod signed;
+pub mod tags;
+pub mod update;
 
 use std::sync::Arc;
 
@@ -383,6 +385,18 @@ impl AppState {
         disabled: Option<bool>,
         external_id: Option<Option<String>>,
     ) -> Result<(), Problem> {
+        // This comes first, because callers do not retry once the metadata has changed.
+        if let Some(disabled) = disabled {
+            match self
+                .backend
+                .command(tenant, None, Command::SetAgentDisabled { agent, disabled })
+                .await
+            {
+                // SCIM disables an inactive user before it creates their agent.
+                Ok(_) | Err(runtime::error::EngineError::Rejected(routing::rejection::Rejection::UnknownAgent(_))) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
         let command = MetadataCommand::PutMember {
             tenant,
             agent,

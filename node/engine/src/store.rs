@@ -5,6 +5,7 @@ pub mod block;
 pub mod feedback;
 pub mod log_codec;
 pub mod log_encryption;
+pub mod provided_details;
 pub mod report_rows;
 pub mod state_machine;
 pub mod tables;

@@ -8,6 +8,7 @@
 
 pub mod inbox;
 mod registration;
+pub mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +19,7 @@ use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use foldhash::HashMap;
 use parking_lot::Mutex;
+use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
 use routing::event::{AgentItem, ConversationView, Entry};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
@@ -29,7 +31,8 @@ use self::inbox::Inbox;
 use self::registration::ShardRegistration;
 use crate::metadata::SharedMetadata;
 use crate::rpc::{
-    Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind, open_pushes,
+    Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING, ViewingFrame, WirePush,
+    WirePushKind, open_pushes,
 };
 
 /// A live update or control message for a socket.
@@ -45,6 +48,15 @@ pub enum Push {
     Typing(ConversationId, Reader, bool),
     /// A WebRTC signaling message from a participant. This is never stored.
     Signal(ConversationId, Reader, Arc<str>),
+    /// An agent has the conversation on screen. Only staff may receive this.
+    Viewing(ConversationId, AgentId, ViewerActivity),
+    /// The data behind the staff inbox may have changed.
+    InboxChanged {
+        /// Whether conversation lists and views are affected.
+        conversations: bool,
+        /// Whether resources and the directory are affected.
+        settings: bool,
+    },
     /// A new notification, such as an offer, for the agent that the socket is subscribed to.
     AgentItem(Arc<AgentItem>),
     /// The subscription to this conversation is active, but earlier updates may have been missed. The socket must
@@ -198,6 +210,23 @@ impl Subscriptions {
                 signal: signal.into(),
             };
             let _ = shards.send(leader, SIGNAL, codec::encode(&frame));
+        }
+    }
+
+    /// Sends a viewer's activity to the conversation's followers through the shard's leader. Delivery is best effort.
+    pub fn viewing(&self, tenant: TenantId, conversation: ConversationId, agent: AgentId, activity: ViewerActivity) {
+        if let (Some(shard), Some(shards)) = (self.shard_of(tenant), self.inner.shards.get())
+            && let Some(leader) = shards.leadership(shard).and_then(|l| l.borrow().leader)
+        {
+            let frame = ViewingFrame {
+                shard: shard.0,
+                tenant,
+                conversation,
+                agent,
+                activity,
+            };
+            // Viewers repeat their activity.
+            let _ = shards.send(leader, VIEWING, codec::encode(&frame));
         }
     }
 
@@ -386,6 +415,7 @@ impl Followers {
             WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
             WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
             WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
+            WirePushKind::Viewing(id, agent, activity) => Push::Viewing(id, agent, activity),
             WirePushKind::AgentItem(item) => Push::AgentItem(item),
         };
         self.of(&key).for_each(|follower| follower.to.put(push.clone()));

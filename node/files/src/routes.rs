@@ -75,6 +75,8 @@ pub struct UploadParams {
     /// The file name. Only the last 64 bytes of a longer name are used. Defaults to the name in the tus metadata, or
     /// `file`.
     pub name: Option<String>,
+    /// Whether the file is internal, like a note. Only staff can upload or see such a file. Defaults to `false`.
+    pub private: Option<bool>,
 }
 
 /// The result of a completed upload.
@@ -207,10 +209,12 @@ pub async fn create_upload(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(UploadParams { name }): QueryParams<UploadParams>,
+    QueryParams(UploadParams { name, private }): QueryParams<UploadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
-    state.authorize(&identity, Action::PostMessage, conversation).await?;
+    let private = private.unwrap_or(false);
+    let action = if private { Action::PostNote } else { Action::PostMessage };
+    state.authorize(&identity, action, conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
@@ -229,6 +233,7 @@ pub async fn create_upload(
         by: identity.principal(),
         name: ordinary_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
         bytes,
+        private,
     };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
     let location = (header::LOCATION, format!("/v1/files/{file}"));
@@ -278,6 +283,7 @@ pub async fn store_attachment(
         by: identity.principal(),
         name: truncate_name(name),
         bytes,
+        private: false,
     };
     let begun = state.submit(identity, RequestKey::own(), command).await;
     // The file's own size was checked above, so these errors mean that the tenant has no room for it.

@@ -5,13 +5,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, Method, header};
+use axum::http::{HeaderMap, HeaderName, Method, header};
 use engine::http::caller::{IDEMPOTENCY_KEY, bearer};
 use engine::service::auth::unverified_origin;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 /// How long a browser may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(3600);
+
+// The headers with which a page resumes an upload on another node.
+const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
+const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
+const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 
 /// The web origins that may call this node from a browser.
 #[derive(Clone)]
@@ -66,9 +71,23 @@ impl AllowedOrigins {
                     || origins.allow(&request.headers)
                     || named().is_some_and(|named| named.as_bytes() == origin.as_bytes())
             }))
-            .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
-            .allow_headers([header::AUTHORIZATION, header::CONTENT_TYPE, IDEMPOTENCY_KEY])
-            .expose_headers([header::RETRY_AFTER])
+            .allow_methods([
+                Method::GET,
+                Method::HEAD,
+                Method::POST,
+                Method::PUT,
+                Method::PATCH,
+                Method::DELETE,
+            ])
+            .allow_headers([
+                header::AUTHORIZATION,
+                header::CONTENT_TYPE,
+                IDEMPOTENCY_KEY,
+                TUS_RESUMABLE,
+                UPLOAD_LENGTH,
+                UPLOAD_OFFSET,
+            ])
+            .expose_headers([header::RETRY_AFTER, header::LOCATION, UPLOAD_OFFSET])
             .max_age(PREFLIGHT_MAX_AGE)
     }
 }
@@ -139,6 +158,9 @@ mod tests {
         let headers = before.headers()["access-control-allow-headers"]
             .to_str()
             .expect("header is ASCII");
-        assert_eq!(headers, "authorization,content-type,idempotency-key");
+        assert_eq!(
+            headers,
+            "authorization,content-type,idempotency-key,tus-resumable,upload-length,upload-offset"
+        );
     }
 }

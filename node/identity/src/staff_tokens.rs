@@ -30,7 +30,7 @@ pub struct StaffTokenRequest {
 /// A staff token issued for an agent.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StaffTokenResponse {
-    /// The bearer token. It has the supervisor role if the agent is a supervisor. Open `/workspace#token=…` to sign in
+    /// The bearer token. It has the supervisor role if the agent is a supervisor. Open `/inbox#token=…` to sign in
     /// with it.
     pub token: String,
     /// The time at which the token expires, in Unix milliseconds.

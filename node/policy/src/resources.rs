@@ -16,6 +16,7 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::schema_reader::{self, Names, ValidationError};
 use crate::toml_input::Item;
 
+mod agent_status;
 mod article;
 mod assistant;
 mod blocklist;
@@ -23,6 +24,7 @@ mod bot;
 mod campaign;
 mod canned_response;
 mod channel;
+mod conversation_field;
 mod customer_field;
 mod disposition;
 mod flow;
@@ -41,6 +43,7 @@ mod webhook;
 mod webrtc;
 mod widget;
 
+pub use agent_status::AgentStatus;
 pub use article::Article;
 pub use assistant::Assistant;
 pub use blocklist::{Blocklist, BlocklistEntry};
@@ -51,6 +54,7 @@ pub use channel::{
     ChannelAccount, ChannelDriver, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService,
     ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
+pub use conversation_field::ConversationField;
 pub use customer_field::{CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
@@ -72,13 +76,15 @@ pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 24] = [
+pub const KINDS: [Kind; 26] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),
+    Kind::of::<ConversationField>(),
     Kind::of::<Tag>(),
+    Kind::of::<AgentStatus>(),
     Kind::of::<RedactionRule>(),
     Kind::of::<RetentionRule>(),
     Kind::of::<Secret>(),

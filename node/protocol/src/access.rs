@@ -7,7 +7,9 @@
 //! 2. [`permit_on`] also checks the specific conversation.
 //!
 //! Customers can access only their own conversations. People with `conversations:handle` can access those that they are
-//! involved in, and can read or self-assign those waiting in their queues. The other `conversations:` permissions apply
+//! involved in, and can read or self-assign those waiting in their queues. They can also triage the unassigned
+//! asynchronous conversations of those queues, and keep access to the ones that they resolved. The other
+//! `conversations:` permissions apply
 //! to every conversation in the caller's [`QueueScope`]. An inaccessible conversation is reported as
 //! `unknown_conversation`, so that callers cannot probe for IDs.
 //!
@@ -26,7 +28,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use routing::command::{Author, IdempotencyKey, Principal, Reader, Role, Schedule, ScheduleUntil, Value};
-use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
@@ -152,11 +154,13 @@ pub enum Action {
     Rate,
     /// Set or remove the customer's Web Push subscription.
     SetPushSubscription,
+    /// Change the conversation's status, assignee, team, queue or priority, mark it as spam, or merge it.
+    Update,
 }
 
 impl Action {
     /// All actions, in declaration order.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Read,
         Self::PostMessage,
         Self::PostNote,
@@ -191,6 +195,7 @@ impl Action {
         Self::WantPerson,
         Self::Rate,
         Self::SetPushSubscription,
+        Self::Update,
     ];
 
     /// Returns what a caller needs in order to perform the action on at least some conversations.
@@ -207,7 +212,7 @@ impl Action {
             PostNote | Tag => Requirement::any_of(&[Handle, Write]),
             MarkRead | Typing => Requirement::customer_or(&[Handle]),
             Close | Reopen | Resume | Schedule | CancelSchedule => Requirement::customer_or(&[Handle, Manage]),
-            BringIn => Requirement::any_of(&[Handle, Manage]),
+            BringIn | Update => Requirement::any_of(&[Handle, Manage]),
             Pause | Transfer | Pull | AcceptOffer | DeclineOffer | FinishWrapUp | ExtendWrapUp | Invite
             | AnswerInvitation | Leave | RemoveParticipant | CompleteTransfer | Whisper => {
                 Requirement::any_of(&[Handle])
@@ -432,6 +437,7 @@ impl Identity {
             IdentityKind::Customer(customer) => *customer == view.customer,
             IdentityKind::Agent { agent, .. } => {
                 owns(*agent, view)
+                    || view.assignee == Some(*agent)
                     || view.also_offered.contains(agent)
                     || role_in(*agent, view).is_some()
                     || view.invited.iter().any(|(invited, _, _)| invited == agent)
@@ -449,7 +455,8 @@ impl Identity {
             IdentityKind::Customer(_) => self.is_party_to(view),
             _ if self.has_authority_over(Action::Read, view) => true,
             IdentityKind::Agent { settings, .. } => {
-                let is_in_own_queue = matches!(view.phase, Phase::Waiting | Phase::Scheduled)
+                let is_in_own_queue = (matches!(view.phase, Phase::Waiting | Phase::Scheduled)
+                    || view.is_open_to_triage())
                     && view.queue.is_some_and(|queue| settings.queues.contains_key(&queue));
                 (handles && is_in_own_queue)
                     || ((handles || self.has_authority(Action::Read)) && self.is_party_to(view))
@@ -484,18 +491,6 @@ pub fn other_end(from: Reader, view: &ConversationView) -> Option<Reader> {
 /// Returns whether a note in the conversation mentions `agent`.
 fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
     view.features.mentioned.contains(&agent)
-}
-
-/// Returns the assignee according to the most recent assignment change in the transcript `entries`.
-///
-/// Returns `Some(None)` if that change left the conversation unassigned, and `None` if the entries contain no such
-/// change.
-pub fn last_assignee(entries: &[Entry]) -> Option<Option<AgentId>> {
-    entries.iter().rev().find_map(|entry| match entry.kind {
-        EntryKind::Joined { agent } | EntryKind::TookOver { agent } => Some(Some(agent)),
-        EntryKind::Left { .. } => Some(None),
-        _ => None,
-    })
 }
 
 fn waits_for(agent: AgentId, schedule: &Schedule) -> bool {
@@ -561,7 +556,9 @@ pub fn permit_keep_age(identity: &Identity, keep_age: bool) -> Result<(), Denied
 pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -> Result<(), Denied> {
     // A key that can only write may do so without being able to read.
     let has_authority = identity.has_authority_over(action, view);
-    if !has_authority && !identity.may_see(view) {
+    // An agent who has just given a conversation away cannot read it, but can take it back.
+    let may_undo = matches!(action, Action::Update) && view.undo_by.is_some() && view.undo_by == identity.agent();
+    if !has_authority && !may_undo && !identity.may_see(view) {
         return Err(Denied::Hidden);
     }
     permit(identity, action)?;
@@ -571,15 +568,21 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
     };
     let role = role_in(*agent, view);
     let wrong_role = Denied::Forbidden("your role in the conversation does not allow this action");
+    let is_member = view.queue.is_some_and(|queue| settings.queues.contains_key(&queue));
+    let may_edit = may_undo || view.assignee == Some(*agent) || (is_member && view.is_open_to_triage());
     match action {
-        _ if owns(*agent, view) => Ok(()),
+        Action::Update | Action::Tag | Action::SetAttributes | Action::PostNote | Action::MarkRead if may_edit => {
+            Ok(())
+        }
+        // An offer is not enough to give a conversation away or resolve it.
+        _ if owns(*agent, view) && action != Action::Update => Ok(()),
         // A typing indicator would reveal a participant who is hidden from the customer.
         Action::Typing if role.is_some_and(|role| !role.speaks()) => Err(wrong_role),
         _ if has_authority => Ok(()),
         Action::Read | Action::Why | Action::AnswerInvitation => Ok(()),
-        Action::Pull if view.queue.is_some_and(|queue| settings.queues.contains_key(&queue)) => Ok(()),
+        Action::Pull if is_member => Ok(()),
         // A mentioned agent may reply with a note.
-        Action::PostNote if is_mentioned(*agent, view) => Ok(()),
+        Action::PostNote | Action::MarkRead if is_mentioned(*agent, view) => Ok(()),
         Action::CancelSchedule if view.schedule.is_some_and(|schedule| waits_for(*agent, &schedule)) => Ok(()),
         _ => match role {
             Some(role) if role_permits(role, action) => Ok(()),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
 use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
@@ -14,6 +15,7 @@ use utoipa::ToSchema;
 use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::origin::{Verification, callback_verification, verification_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
+use crate::update::UpdatedField;
 
 /// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
@@ -227,6 +229,14 @@ pub enum EntryContent {
         media_type: String,
         /// The file's size in bytes.
         bytes: u64,
+        /// Whether the file is internal, like a note. Such a file is visible only to staff.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        private: bool,
+    },
+    /// Staff continued the conversation on another channel. Visible only to staff.
+    ChannelChanged {
+        /// The new channel, such as `email`.
+        channel: String,
     },
     /// The customer's identity was established, so the conversation now has a different customer ID. Visible only to
     /// staff.
@@ -273,6 +283,22 @@ pub enum EntryContent {
         /// The new body of the redacted entry.
         replacement: Text,
     },
+    /// A field of the conversation changed. Visible only to staff.
+    Updated {
+        /// The agent or API key that made the change, or the system.
+        by: Party,
+        /// The field and its new value.
+        change: UpdatedField,
+    },
+    /// The conversation was merged with another one. Visible only to staff.
+    Merged {
+        /// The other conversation.
+        conversation: ConversationId,
+        /// The other conversation's number.
+        number: u64,
+        /// Whether the other conversation is the source or the target.
+        direction: MergeDirection,
+    },
     /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
@@ -308,6 +334,23 @@ impl TranscriptEntry {
                 replacement: replacement.into(),
             },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
+            EntryKind::Updated { by, change } => EntryContent::Updated {
+                by: match by {
+                    None => Party::System,
+                    Some(Principal::Agent(agent)) => Party::Agent { agent: *agent },
+                    Some(_) => MessageAuthor::Supervisor(by.clone()).into(),
+                },
+                change: change.clone().into(),
+            },
+            &EntryKind::Merged {
+                conversation,
+                number,
+                direction,
+            } => EntryContent::Merged {
+                conversation,
+                number,
+                direction,
+            },
             EntryKind::Paused => EntryContent::Paused,
             EntryKind::Resumed => EntryContent::Resumed,
             EntryKind::Closed { outcome } => EntryContent::Closed { outcome: *outcome },
@@ -342,12 +385,17 @@ impl TranscriptEntry {
                 name,
                 media_type,
                 bytes,
+                private,
             } => EntryContent::File {
                 author: viewer.writer(author).into(),
                 file: *file,
                 name: name.clone(),
                 media_type: media_type.clone(),
                 bytes: *bytes,
+                private: *private,
+            },
+            EntryKind::ChannelChanged { channel } => EntryContent::ChannelChanged {
+                channel: channel.0.clone(),
             },
             EntryKind::Identified { was } => EntryContent::Identified { was: was.0.clone() },
             EntryKind::Sender {
@@ -413,6 +461,53 @@ pub struct Conversation {
     pub customer: String,
     /// The current phase of the conversation's lifecycle.
     pub phase: Phase,
+    /// The conversation's number within its workspace, starting at 1.
+    pub number: u64,
+    /// The conversation's subject. It is also the attribute `subject`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// Whether the conversation needs work. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<ConversationStatus>,
+    /// The agent who owns the conversation, also while it is snoozed or resolved. Absent while it is only offered.
+    /// Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<AgentId>,
+    /// The display name of `assignee`. Absent if the agent no longer exists. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignee_name: Option<String>,
+    /// The name of the team that is responsible for the conversation. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub team: Option<String>,
+    /// Whether the conversation is a chat or a call, which rings. Email and messaging do not. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub live: Option<bool>,
+    /// Whether the conversation was marked as spam. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub spam: Option<bool>,
+    /// The conversation that this one was merged into. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merged_into: Option<ConversationId>,
+    /// The conversations that were merged into this one. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub merged: Vec<ConversationId>,
+    /// The time of the last transcript entry or update, in milliseconds since the Unix epoch. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub updated_at_ms: Option<Millis>,
+    /// Whether the customer's latest message is unanswered. A message alone causes no `conversation` frame.
+    /// Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub awaiting_reply: Option<bool>,
+    /// The end of the snooze, in milliseconds since the Unix epoch. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snoozed_until_ms: Option<Millis>,
+    /// The values of custom fields, by the name of their `conversation_field` resource. Visible only to staff.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = BTreeMap<String, Attribute>)]
+    pub fields: Attributes,
     /// The agent assigned to the conversation. While an offer is pending, staff instead see the agent who received the
     /// offer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -502,6 +597,17 @@ pub struct Conversation {
     /// requirement as the wait grows. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relaxed: Option<u8>,
+    /// The contact's `name` field, else the name that the customer gave, else their address. Staff get it when they
+    /// list, search or retrieve conversations. WebSocket frames omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contact_name: Option<String>,
+    /// The latest message or note. It appears in the same responses as `contact_name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<crate::inbox::MessagePreview>,
+    /// Whether the conversation is unresolved and has an unanswered customer message that the caller has not read. It
+    /// appears in the same responses as `contact_name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread: Option<bool>,
 }
 
 /// A third party, such as a courier, who takes part in a conversation by email, SMS or another channel.
@@ -582,15 +688,32 @@ impl Conversation {
             channel: view.channel.clone(),
             customer: view.customer.0.clone(),
             phase: view.phase,
+            number: view.number,
+            subject: view.subject().map(str::to_owned),
+            status: staff.then_some(view.status),
+            assignee: view.assignee,
+            assignee_name: None,
+            team: view.team.clone(),
+            live: staff.then_some(view.live),
+            spam: staff.then_some(view.spam),
+            merged_into: view.merged_into,
+            merged: view.merged.clone(),
+            updated_at_ms: staff.then_some(view.updated_at_ms),
+            awaiting_reply: staff.then_some(view.awaiting_reply),
+            snoozed_until_ms: view.snoozed_until_ms,
+            fields: view
+                .fields()
+                .map(|(name, value)| (name.to_owned(), value.into()))
+                .collect(),
             agent: view.agent,
             agent_name: None,
             with_bot: false,
             last_seq: view.last_seq,
             started_at_ms: view.started_at_ms,
             customer_present: view.customer_present,
-            attributes: attributes_out(&view.attributes),
+            attributes: without_fields(attributes_out(&view.attributes)),
             attribute_verification: match staff {
-                true => verification_of(&view.attributes, &view.features.automated_attributes),
+                true => without_fields(verification_of(&view.attributes, &view.features.automated_attributes)),
                 false => BTreeMap::new(),
             },
             tags: view.features.tags.iter().cloned().collect(),
@@ -617,6 +740,9 @@ impl Conversation {
                 .map(|callback| callback_verification(callback, &view.attributes, &view.features.automated_attributes)),
             rating: view.rating,
             waiting: None,
+            contact_name: None,
+            preview: None,
+            unread: None,
             // Empty for customers: see `Viewer::conversation`.
             queue: view.queue,
             priority: staff.then_some(view.priority),
@@ -637,14 +763,24 @@ impl Conversation {
         }
     }
 
-    /// Fills in `agent_name` and `with_bot` from the settings that `settings_of` returns for the conversation's agent.
+    /// Fills in `agent_name`, `assignee_name` and `with_bot` from the agent settings that `settings_of` returns.
     pub fn with_agent(mut self, settings_of: impl Fn(AgentId) -> Option<Arc<AgentSettings>>) -> Self {
+        self.assignee_name = self
+            .assignee
+            .and_then(&settings_of)
+            .map(|settings| settings.name.clone());
         if let Some(settings) = self.agent.and_then(settings_of) {
             self.agent_name = Some(settings.name.clone());
             self.with_bot = settings.is_bot();
         }
         self
     }
+}
+
+/// Removes the attributes that store custom fields, which are listed separately.
+fn without_fields<T>(mut attributes: BTreeMap<String, T>) -> BTreeMap<String, T> {
+    attributes.retain(|name, _| !name.starts_with(FIELD_ATTRIBUTES));
+    attributes
 }
 
 /// A page of a transcript.

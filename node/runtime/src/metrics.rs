@@ -8,6 +8,7 @@ pub mod analytics;
 pub mod archive;
 pub mod counted;
 mod expiring;
+pub mod inbox;
 pub mod process;
 pub mod table;
 #[cfg(test)]

@@ -47,6 +47,7 @@ conformance_tests!(
     finds_phone_numbers,
     ranks_by_title_order_and_word_form,
     filters_match_exact_values,
+    alternatives_stand_in_for_words,
     cursors_survive_changes,
     rejects_invalid_queries,
     finds_contacts,
@@ -55,6 +56,31 @@ conformance_tests!(
     purge_keeps_live_documents,
     agrees_with_a_naive_model,
 );
+
+async fn alternatives_stand_in_for_words(mut fixture: Fixture) {
+    let texts = (1..).zip(["refund", "refund for Nora", "refund", "invoice"]);
+    fixture
+        .put(texts.map(|(number, text)| conversation(number, &[text])))
+        .await;
+    let query = Query {
+        text: TextQuery::parse("nora refund"),
+        alternatives: vec![
+            Filter::Or(vec![Filter::Id(id(1)), Filter::Id(id(4))]),
+            Filter::Or(Vec::new()),
+        ],
+        ..sorted(SortKey::Relevance, Direction::Descending)
+    };
+    assert_eq!(fixture.all_pages(query.clone()).await, [id(1), id(2)]);
+    let counted = fixture
+        .search(&Query {
+            limit: 0,
+            count: true,
+            ..query
+        })
+        .await
+        .unwrap();
+    assert_eq!((counted.items.len(), counted.total), (0, Some(2)));
+}
 
 async fn finds_what_people_type(mut fixture: Fixture) {
     let conversations: [&[&str]; 10] = [

@@ -7,6 +7,7 @@ mod slot;
 mod tenant_index;
 #[cfg(test)]
 mod tests;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::num::NonZero;

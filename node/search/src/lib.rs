@@ -30,6 +30,7 @@ pub use self::embedded::TantivyIndex;
 pub use self::error::SearchError;
 pub use self::index::SearchIndex;
 pub use self::opensearch::OpenSearchIndex;
+pub use self::plan::paginate;
 pub use self::query::{ContactQuery, ConversationQuery, Direction, Filter, Page, Query, Sort, SortKey, TimeField};
 pub use self::text::TextQuery;
 

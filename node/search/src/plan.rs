@@ -1,12 +1,12 @@
 //! Queries and changes in the form that both engines execute.
 
-use routing::ids::{CustomerId, Millis};
+use routing::ids::{ConversationId, CustomerId, Millis};
 
 use crate::document::Change;
 use crate::error::SearchError;
 use crate::query::{Direction, Filter, LIMIT_MAX, Page, Query, SortKey, TimeField};
 use crate::record::{Column, Keyword, Kind, NUMBER_MAX, Record};
-use crate::text::{Clause, TextQuery};
+use crate::text::Clause;
 
 /// The maximum number of tokens in a query. It keeps a query below OpenSearch's default limit of 1,024 clauses.
 const TOKENS_MAX: usize = 200;
@@ -223,7 +223,7 @@ impl Plan {
         if query.filter != Filter::All {
             conditions.push(Condition::filter(&query.filter));
         }
-        conditions.extend(clauses.iter().map(|clause| Condition::clause(TextField::Text, clause)));
+        conditions.extend(clause_conditions(query, TextField::Text));
         if clauses.is_empty() && !query.text.is_empty() {
             conditions.push(Condition::Or(Vec::new()));
         }
@@ -233,7 +233,7 @@ impl Plan {
             SortKey::Updated => (Some(Column::Updated), Vec::new()),
             SortKey::Closed => (Some(Column::Closed), Vec::new()),
             SortKey::Priority => (Some(Column::Priority), Vec::new()),
-            SortKey::Relevance => (None, boosts(&query.text)),
+            SortKey::Relevance => (None, boosts(query)),
         };
         let direction = query.sort.direction;
         let cursor_prefix = format!("{}{}{}-", kind as u8, query.sort.key as u8, direction as u8);
@@ -256,7 +256,7 @@ impl Plan {
 
     /// Returns how many hits to fetch. The extra one shows whether there is a next page.
     pub(crate) fn fetch_limit(&self) -> usize {
-        self.limit + 1
+        if self.limit == 0 { 0 } else { self.limit + 1 }
     }
 
     pub(crate) fn page<T>(&self, found: Hits, item: impl FnMut(Hit) -> Option<T>) -> Page<T> {
@@ -273,16 +273,56 @@ impl Plan {
     }
 }
 
+/// Returns the requested page of conversations that were matched without an index, with the same order and cursors as an
+/// index. Each of `matches` is a sort value and an ID.
+///
+/// # Errors
+/// Returns [`SearchError::InvalidCursor`] if the cursor is malformed or belongs to another sort order.
+pub fn paginate(query: &Query, mut matches: Vec<(u64, ConversationId)>) -> Result<Page<ConversationId>, SearchError> {
+    let plan = Plan::new(Kind::Conversation, query)?;
+    let total = matches.len() as u64;
+    let order = |left: &(u64, ConversationId), right: &(u64, ConversationId)| match plan.direction {
+        Direction::Ascending => left.cmp(right),
+        Direction::Descending => right.cmp(left),
+    };
+    if let Some((value, id)) = plan.after {
+        matches.retain(|one| order(one, &(value, ConversationId(id))).is_gt());
+    }
+    matches.sort_unstable_by(order);
+    let first = matches.into_iter().take(plan.fetch_limit());
+    let hits = first
+        .map(|(value, id)| Hit {
+            value,
+            id: id.0,
+            customer: None,
+        })
+        .collect();
+    Ok(plan.page(Hits { hits, total }, |hit| Some(ConversationId(hit.id))))
+}
+
 fn parse_cursor(prefix: &str, cursor: &str) -> Option<(u64, u128)> {
     let (value, id) = cursor.strip_prefix(prefix)?.split_once('-')?;
     let value = u64::from_str_radix(value, 16).ok()?;
     (value <= NUMBER_MAX && id.len() == 32).then_some((value, u128::from_str_radix(id, 16).ok()?))
 }
 
-fn boosts(text: &TextQuery) -> Vec<(Condition, u64)> {
-    let mut boosts = Vec::new();
+/// Returns a condition for each clause of the query's text.
+fn clause_conditions(query: &Query, field: TextField) -> impl Iterator<Item = Condition> {
+    query.text.clauses().iter().enumerate().map(move |(index, clause)| {
+        let contains = Condition::clause(field, clause);
+        match query.alternatives.get(index).map(Condition::filter) {
+            Some(Condition::Keywords(none)) if none.is_empty() => contains,
+            Some(alternative) => Condition::Or(vec![contains, alternative]),
+            None => contains,
+        }
+    })
+}
+
+fn boosts(query: &Query) -> Vec<(Condition, u64)> {
+    let text = &query.text;
+    let in_title = clause_conditions(query, TextField::Title);
+    let mut boosts: Vec<_> = in_title.map(|condition| (condition, TITLE_POINTS)).collect();
     for clause in text.clauses() {
-        boosts.push((Condition::clause(TextField::Title, clause), TITLE_POINTS));
         if let Some(Clause::Word { word, .. }) = clause.spellings().first() {
             boosts.push((Condition::Words(TextField::Text, vec![word.clone()]), EXACT_POINTS));
         }

@@ -20,6 +20,9 @@ pub type ContactQuery = Query;
 pub struct Query {
     /// The text to find. Blank text matches every document.
     pub text: TextQuery,
+    /// For each clause of `text`, in order, a filter whose documents count as containing the clause in their title. The
+    /// list can be shorter than that of the clauses.
+    pub alternatives: Vec<Filter>,
     /// The conditions to meet, including the caller's permissions.
     pub filter: Filter,
     /// The order of the results.
@@ -36,6 +39,7 @@ impl Default for Query {
     fn default() -> Self {
         Self {
             text: TextQuery::default(),
+            alternatives: Vec::new(),
             filter: Filter::All,
             sort: Sort::default(),
             cursor: None,

@@ -11,7 +11,7 @@ use crate::document::{ContactDocument, ConversationDocument};
 use crate::text::{joined_codes, joined_tokens, may_have_codes, tokenize};
 
 /// The version of the records, the tokenizer and the engines' schemas. An index of another version is rebuilt.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 
 /// The largest number in a column. OpenSearch's integers are signed.
 pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;
@@ -20,14 +20,14 @@ pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;
 const KEYWORD_MAX_BYTES: usize = 128;
 
 /// The type of a document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
     Conversation,
     Contact,
 }
 
 /// A number for sorting and for range filters. 0 stands for a missing value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Column {
     Started,
     Updated,

@@ -342,6 +342,7 @@ fn routers(
         extensions: Arc::new(extensions),
     };
     let sockets = NodeBackend {
+        inbox_watchers: engine::subscriptions::watchers::InboxWatchers::default(),
         engine: engine.clone(),
         state: state.clone(),
         node: config.node.id.0,

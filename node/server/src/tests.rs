@@ -9,6 +9,7 @@ mod archived_reads;
 mod audit;
 pub(crate) mod authorization;
 mod bad_input;
+mod contact_directory;
 mod customers;
 mod deleted_queue;
 mod erasure;
@@ -17,6 +18,7 @@ mod eviction;
 mod feature_state;
 mod feed;
 mod import;
+mod inbox;
 mod lifecycle;
 mod mentions;
 mod message_schemas;
@@ -38,8 +40,10 @@ mod sso;
 mod sso_provider;
 mod tags;
 mod tenant_lifecycle;
+mod triage;
 mod unroutable;
 mod untrusted_tenants;
+mod views;
 
 use std::sync::{Arc, LazyLock};
 

@@ -45,7 +45,12 @@ const TOOLS: [(&str, &str, &[Argument]); 8] = [
                 true,
                 "Search terms, all of which must match. Quote a phrase, and end a prefix with *",
             ),
-            ("status", "string", false, "open or closed"),
+            (
+                "status",
+                "string",
+                false,
+                "Comma-separated statuses: open, pending, snoozed, resolved",
+            ),
             ("assignee", "string", false, "me, none or an agent ID (agt_…)"),
             ("customer", "string", false, "A customer ID"),
             (

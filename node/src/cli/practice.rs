@@ -53,7 +53,7 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     block_on(async {
         let practice = Practice::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
         print_line(&format!(
-            "Open the agent workspace and set your status to Available:\n\n  {}\n",
+            "Open the inbox and select \"Go online\":\n\n  {}\n",
             practice.desk()?
         ));
         let all = practice.run(|outcome| print_line(&line(outcome))).await?;
@@ -78,7 +78,7 @@ fn line(outcome: &Outcome) -> String {
 fn summary(all: &[Outcome]) -> String {
     let helped = all.iter().filter(|outcome| outcome.helped).count();
     format!(
-        "\n{helped} of {} customers were helped. For details, press Ctrl+K in the agent workspace and choose \"How it went\".",
+        "\n{helped} of {} customers were helped. For details, open your status menu and choose \"My performance\".",
         all.len()
     )
 }

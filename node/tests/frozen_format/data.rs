@@ -63,6 +63,7 @@ fn add_frames(all: &mut Description) {
     all.visit::<rpc::QueryReply>();
     all.visit::<rpc::SignalFrame>();
     all.visit::<rpc::TypingFrame>();
+    all.visit::<rpc::ViewingFrame>();
     all.visit::<rpc::WirePush>();
     let kinds = [
         rpc::QUERY,
@@ -82,6 +83,7 @@ fn add_frames(all: &mut Description) {
 fn add_row_values(all: &mut Description) {
     all.visit::<ClosedConversation>();
     all.visit::<ContactUpdateRecord>();
+    all.visit::<engine::store::provided_details::ProvidedDetail>();
     all.visit::<ResourceVersion>();
     all.visit::<Entry>();
     all.visit::<FeedItem>();
@@ -132,6 +134,7 @@ fn add_row_keys(all: &mut Description) {
         (tables::AUDIT, tables::feed_key(TENANT, 5)),
         (tables::CLOSED, tables::conversation_key(TENANT, conversation)),
         (tables::CUSTOMERS, tables::fact_key(TENANT, customer, 5, 6)),
+        (tables::CUSTOMERS, tables::detail_key(TENANT, customer, "name", true)),
         (tables::CUSTOMERS, tables::visit_key(TENANT, customer, conversation)),
         (tables::RESOURCES, tables::resource_key(TENANT, &resource, 5)),
         (tables::ENTRIES, tables::entry_key(TENANT, conversation, 5)),

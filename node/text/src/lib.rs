@@ -1,7 +1,7 @@
-//! Text utilities for messaging: [`phone`] number normalization, [`sms`] segmentation and message [`template`]s.
+//! Text utilities for messaging: [`phone`] number normalization, [`sms`] segmentation, [`markdown`] and message [`template`]s.
 //!
 //! The crate performs no I/O and depends on no other kaiwa crate. It does not send messages, check that a phone number
-//! is assigned, or escape HTML.
+//! is assigned, or escape HTML in templates.
 //!
 //! # Examples
 //!
@@ -16,6 +16,7 @@
 //! # Ok::<(), text::phone::UnknownCountry>(())
 //! ```
 
+pub mod markdown;
 pub mod phone;
 pub mod sms;
 pub mod template;

@@ -9,8 +9,10 @@ function run(id) {
 
 let worker = null;
 try {
-  worker = new Worker(new URL("/web/ticks.js", import.meta.url));
-  worker.onmessage = ({ data }) => run(data);
+  if (new URL(import.meta.url).origin === location.origin) {
+    worker = new Worker("/web/ticks.js");
+    worker.onmessage = ({ data }) => run(data);
+  }
 } catch {
   // Without workers the page's timers have to do.
 }

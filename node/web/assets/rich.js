@@ -12,10 +12,6 @@ export function partsOf({ text, media_type }) {
   }
 }
 
-/** What to send: a plain text, if it is no more. */
-export const rich = ({ text, choices, place, sticker, original }) =>
-  (choices.length || place || sticker || original ? { text: JSON.stringify({ text, choices, place, sticker, original }), media_type: RICH } : { text });
-
 /** The same as one text. */
 export function plain(body) {
   try {

@@ -11,7 +11,7 @@ const STORAGE_KEYS = /^kaiwa:\/(workspace|console|admin):/;
 
 /** The staff pages, each with the permissions of which one is needed to open it. */
 const PAGES = {
-  "/workspace": ["conversations:handle"],
+  "/inbox": ["conversations:handle"],
   "/console": ["reports:read"],
   "/admin": ["settings:read", "members:read", "security:write", "audit:read", "content:write", "blocklist:write", "data:erase"],
 };
@@ -41,7 +41,7 @@ export const canOpen = (path, person = credential.person) => PAGES[path].some((p
 /** Returns the page on which a person starts. */
 export function homePage(person = credential.person) {
   const administers = ["settings:write", "members:write", "security:write"].some((permission) => has(permission, person));
-  return [...(administers ? ["/admin"] : []), "/console", "/workspace", "/admin"].find((path) => canOpen(path, person)) ?? "/account";
+  return [...(administers ? ["/admin"] : []), "/console", "/inbox", "/admin"].find((path) => canOpen(path, person)) ?? "/account";
 }
 
 /** Sends a request to the node that served the page, and returns the parsed response. Throws a `RequestError`. */

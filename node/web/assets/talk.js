@@ -338,7 +338,9 @@ export class Talk {
     set("thanks", { hidden: !closed || !view.rating });
     const ended = closed && answered && current;
     if (ended !== this.ended) this.$("survey")?.remove();
-    if (ended !== this.ended && ended) import("/web/survey.js").then(({ after }) => after(this, ended));
+    // Loaded early, because its node may fail.
+    if (answered) this.surveys ??= import("/web/survey.js").catch(() => {});
+    if (ended !== this.ended && ended) this.surveys.then((surveys) => surveys?.after(this, ended));
     this.ended = ended;
     this.transcript.show(current, entries, this.unsent(entries));
     this.showAnswers(closed ? undefined : entries.findLast(({ content }) => content.body || content.kind === "file"));
@@ -363,6 +365,7 @@ export class Talk {
     const said = isFile ? {} : partsOf(content.body);
     const item = element("li", `entry${mine ? " mine" : ""}`, said.text);
     if (isFile) item.append(shownFile(this.api, content));
+    else if (content.body.media_type === "text/markdown") import("/markdown.js").then(({ format }) => format(item.firstChild), () => {});
     item.append(...(said.cards ?? []).map(card));
     const who = content.author.name ? `${content.author.name} · ` : "";
     item.append(element("small", "", `${who}${at}${mine ? ` · ${this.isRead(entry) ? say.read : say.sent}` : ""}`));

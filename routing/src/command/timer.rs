@@ -95,7 +95,7 @@ pub enum Timer {
         /// The epoch of the assignment for which the timer was set.
         epoch: Epoch,
     },
-    /// Returns a snoozed conversation to its queue.
+    /// Returns a snoozed conversation to its assignee or its queue.
     Scheduled {
         /// The conversation whose snooze ends.
         conversation: ConversationId,
@@ -122,6 +122,11 @@ pub enum Timer {
     /// Marks outbound messages as failed if the channel provider has not accepted them in time.
     DeliveryDeadline {
         /// The conversation that has unsent messages.
+        conversation: ConversationId,
+    },
+    /// Returns an asynchronous conversation to its queue because its assignee has been offline for too long.
+    AssigneeAbsent {
+        /// The conversation whose assignee is offline.
         conversation: ConversationId,
     },
 }

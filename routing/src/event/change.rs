@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::{ConversationView, Phase};
 use crate::command::Value;
 use crate::features::Features;
-use crate::ids::{AgentId, CustomerId, QueueId};
+use crate::helpdesk::ConversationStatus;
+use crate::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId};
 
 /// The new value of a field of [`ConversationView`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConversationChange {
-    /// The conversation's status.
+    /// The conversation's phase.
     Phase(Phase),
     /// The conversation's queue.
     Queue(Option<QueueId>),
@@ -35,6 +36,20 @@ pub enum ConversationChange {
     /// A routing detail, such as a deadline, an invitation or the required skills. It is reported only if the command
     /// has no other feed item for the conversation.
     Other,
+    /// The conversation's number. It is reported only for a new conversation.
+    Number(u64),
+    /// The conversation's status.
+    Status(ConversationStatus),
+    /// The agent who owns the conversation.
+    Assignee(Option<AgentId>),
+    /// The name of the conversation's team.
+    Team(Option<String>),
+    /// Whether the conversation is spam.
+    Spam(bool),
+    /// The conversation that this one was merged into.
+    MergedInto(Option<ConversationId>),
+    /// The end of the snooze, in Unix milliseconds.
+    SnoozedUntil(Option<Millis>),
 }
 
 impl ConversationChange {
@@ -46,6 +61,13 @@ impl ConversationChange {
             | Self::Agent(_)
             | Self::Priority(_)
             | Self::CustomerPresent(_)
+            | Self::Number(_)
+            | Self::Status(_)
+            | Self::Assignee(_)
+            | Self::Team(_)
+            | Self::Spam(_)
+            | Self::MergedInto(_)
+            | Self::SnoozedUntil(_)
             | Self::Other => false,
             Self::Tags(_) | Self::Attributes(_) | Self::Disposition(_) | Self::Customer(_) | Self::Callback(_) => true,
         }
@@ -89,6 +111,27 @@ impl ConversationChange {
         }
         if before.and_then(|before| before.callback.as_ref()) != after.callback.as_ref() {
             changes.push(Self::Callback(after.callback.clone()));
+        }
+        if before.is_none() {
+            changes.push(Self::Number(after.number));
+        }
+        if before.is_none_or(|before| before.status != after.status) {
+            changes.push(Self::Status(after.status));
+        }
+        if before.and_then(|before| before.assignee) != after.assignee {
+            changes.push(Self::Assignee(after.assignee));
+        }
+        if before.and_then(|before| before.team.as_ref()) != after.team.as_ref() {
+            changes.push(Self::Team(after.team.clone()));
+        }
+        if before.is_some_and(|before| before.spam) != after.spam {
+            changes.push(Self::Spam(after.spam));
+        }
+        if before.and_then(|before| before.merged_into) != after.merged_into {
+            changes.push(Self::MergedInto(after.merged_into));
+        }
+        if before.and_then(|before| before.snoozed_until_ms) != after.snoozed_until_ms {
+            changes.push(Self::SnoozedUntil(after.snoozed_until_ms));
         }
         changes
     }

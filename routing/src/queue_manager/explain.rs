@@ -109,6 +109,7 @@ impl Index {
         let counts = self.count(class);
         let withheld = [
             (waiting.held, "held"),
+            (waiting.awaits_pick, "pick_only"),
             (waiting.proposed, "proposed"),
             (waiting.in_backoff, "refused"),
             (waiting.awaits_opening, "closed"),

@@ -7,7 +7,7 @@ use super::slab::NONE;
 use super::waiting::SpecKey;
 use crate::command::Value;
 use crate::ids::{Channel, QueueId, SkillName};
-use crate::settings::{AgentSettings, BOT, Membership, OTHER_CHANNEL, Rings};
+use crate::settings::{AgentSettings, BOT, Membership, Rings};
 
 /// The settings that define a profile. Agents with equal keys are eligible for the same conversations.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +51,7 @@ impl ProfileKey {
             interruptible: settings.capacity.interruptible,
             channels: (settings.capacity.channels.iter())
                 .map(|(channel, limits)| (Some(channel.clone()), limits))
-                .chain(settings.capacity.other_channels.then_some((None, &OTHER_CHANNEL)))
+                .chain(settings.capacity.unlisted().map(|limits| (None, limits)))
                 .map(|(channel, c)| ChannelShape {
                     channel,
                     concurrent_max: c.concurrent_max,

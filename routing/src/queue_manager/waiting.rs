@@ -36,6 +36,8 @@ pub(super) struct Waiting {
     /// Whether the conversation arrived outside business hours. It has a position but is not offered until the queue
     /// opens.
     pub(super) awaits_opening: bool,
+    /// Whether the conversation is left for an agent to pick.
+    pub(super) awaits_pick: bool,
     /// The handle of a preferred agent who was skipped because they could not be available in time, or [`NONE`].
     pub(super) skipped_agent: u32,
     /// Whether an offer of the conversation has been proposed and is still pending.
@@ -135,7 +137,7 @@ impl Waiting {
 
     /// Returns whether this conversation is counted when computing the queue positions of the conversations behind it.
     fn has_place(&self) -> bool {
-        !self.held && !self.proposed && !self.in_backoff
+        !self.held && !self.awaits_pick && !self.proposed && !self.in_backoff
     }
 }
 
@@ -216,6 +218,7 @@ impl Index {
                     expedited: false,
                     held: false,
                     awaits_opening: false,
+                    awaits_pick: false,
                     skipped_agent: NONE,
                     proposed: false,
                     in_backoff: false,
@@ -234,6 +237,7 @@ impl Index {
         waiting.priority = demand.priority;
         waiting.expedited = demand.expedited;
         waiting.held = demand.held;
+        waiting.awaits_pick = demand.awaits_pick;
         waiting.awaits_opening = demand.awaits_opening;
         waiting.skipped_agent = skipped_agent;
         waiting.proposed = proposed;

@@ -4,8 +4,7 @@
 //! use `Capacity::total`. Each channel is also limited by its `concurrent_max`.
 //!
 //! A conversation on an exclusive channel requires that the agent has no other work except interruptible work. While it
-//! lasts, the agent receives no offers from either pool. Interrupted conversations stay assigned and their no-reply,
-//! idle and wrap-up timers keep running, so queues for interruptible work should use long timeouts. A channel cannot be
+//! lasts, the agent receives no offers from either pool. Interrupted conversations stay assigned. A channel cannot be
 //! both exclusive and interruptible.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +39,12 @@ pub struct ChannelCapacity {
 
 /// The limits for channels that an agent's settings do not list. They apply if [`Capacity::other_channels`] is set, and
 /// impose no limit beyond the agent's total capacity.
-pub(crate) const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
+const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
+/// The same for an agent who has interruptible capacity. It keeps a backlog of email from blocking chats and calls.
+const OTHER_INTERRUPTIBLE_CHANNEL: ChannelCapacity = ChannelCapacity {
+    interruptible: true,
+    ..OTHER_CHANNEL
+};
 
 impl ChannelCapacity {
     /// Returns the limits for an ordinary channel that allows up to `concurrent_max` conversations. Each uses one unit
@@ -67,7 +71,8 @@ pub struct Capacity {
     /// The limits for each channel that the agent handles, by channel name.
     pub channels: BTreeMap<Channel, ChannelCapacity>,
     /// Whether the agent also handles text channels that are not listed in `channels`, including channels added later.
-    /// Each such conversation uses one unit of `total`. The `voice` channel must always be listed explicitly.
+    /// Each such conversation uses one unit of `interruptible`, or of `total` if that is 0. The `voice` channel must
+    /// always be listed explicitly.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub other_channels: bool,
 }
@@ -76,8 +81,8 @@ impl Capacity {
     /// The default number of simultaneous conversations for a new agent.
     pub const DEFAULT_TOTAL: u32 = 3;
 
-    /// Returns the default capacity for a new agent: up to `total` simultaneous conversations across all text channels,
-    /// or one voice call.
+    /// Returns the default capacity for a new agent: up to `total` web chats or one voice call, and in addition up to
+    /// `total` conversations on other channels, such as email.
     pub fn every_channel(total: u32) -> Self {
         let chat = ChannelCapacity::shared(total.clamp(1, 1_000) as u16);
         let call = ChannelCapacity {
@@ -86,7 +91,7 @@ impl Capacity {
         };
         Self {
             total,
-            interruptible: 0,
+            interruptible: total,
             channels: [("web_chat", chat), ("voice", call)]
                 .map(|(name, limits)| (Channel(name.to_owned()), limits))
                 .into(),
@@ -96,15 +101,22 @@ impl Capacity {
 
     /// Returns the limits that apply to `channel`, or `None` if the agent does not take it.
     pub fn of(&self, channel: &Channel) -> Option<&ChannelCapacity> {
-        let other = || (self.other_channels && !channel.is_spoken()).then_some(&OTHER_CHANNEL);
+        let other = || self.unlisted().filter(|_| !channel.is_spoken());
         self.channels.get(channel).or_else(other)
     }
 
     /// Returns the limits of each listed channel, followed by the limits for unlisted channels if the agent handles
     /// any.
     pub(crate) fn limits(&self) -> impl Iterator<Item = &ChannelCapacity> {
-        let other = self.other_channels.then_some(&OTHER_CHANNEL);
-        self.channels.values().chain(other)
+        self.channels.values().chain(self.unlisted())
+    }
+
+    /// Returns the limits for text channels that are not listed, or `None` if the agent does not take them.
+    pub(crate) fn unlisted(&self) -> Option<&ChannelCapacity> {
+        self.other_channels.then_some(match self.interruptible {
+            0 => &OTHER_CHANNEL,
+            _ => &OTHER_INTERRUPTIBLE_CHANNEL,
+        })
     }
 
     /// Returns whether the agent, when idle, has the capacity for one conversation on `channel`.

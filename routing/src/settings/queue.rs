@@ -369,6 +369,20 @@ pub struct NoReply {
     pub exclude_ms: u64,
 }
 
+/// The handling of an asynchronous conversation, such as an email, whose assignee is offline.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AbsentAssignee {
+    /// The conversation stays assigned.
+    #[default]
+    Keep,
+    /// The conversation returns to its queue when the customer writes.
+    RequeueOnReply,
+    /// The conversation returns to its queue after it has been open with an offline assignee for this many
+    /// milliseconds.
+    RequeueAfterMs(u64),
+}
+
 /// The settings of a queue. Only `name` is required.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
@@ -383,7 +397,7 @@ pub struct QueueSettings {
     /// How long an agent has to accept or decline an offer, in milliseconds.
     #[schema(value_type = Duration)]
     pub offer_timeout_ms: u64,
-    /// Whether conversations are assigned immediately, without an offer for the agent to accept.
+    /// Whether chats and calls are assigned immediately, without an offer for the agent to accept.
     pub auto_accept: bool,
     /// The delay before a conversation can be offered again to an agent who declined or missed it, in milliseconds.
     #[schema(value_type = Duration)]
@@ -400,7 +414,7 @@ pub struct QueueSettings {
     pub wait_max_ms: u64,
     /// The handling of new conversations when the queue is full.
     pub when_full: WhenFull,
-    /// An optional timeout that requeues a conversation when its assignee does not reply to the customer.
+    /// An optional timeout that requeues a live conversation when its assignee does not reply to the customer.
     pub no_reply: Option<NoReply>,
     /// The actions to take when a conversation waits too long or joins a long queue, in order.
     #[schema(max_items = 8)]
@@ -466,6 +480,13 @@ pub struct QueueSettings {
     /// conversation stays in this queue.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub handoff_queue: Option<QueueId>,
+    /// Whether email and messaging conversations wait until an agent picks them or they are assigned by hand. If false,
+    /// they are also assigned automatically within capacity. Chats and calls are always offered.
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
+    pub pick_only: bool,
+    /// The handling of email and messaging conversations whose assignee is offline.
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
+    pub absent_assignee: AbsentAssignee,
 }
 
 impl Default for QueueSettings {
@@ -509,6 +530,8 @@ impl QueueSettings {
             at_closing: AtClosing::default(),
             close_when_offline: false,
             handoff_queue: None,
+            pick_only: false,
+            absent_assignee: AbsentAssignee::Keep,
         }
     }
 

@@ -71,6 +71,7 @@ impl Tenant {
             self.commit_agent(id, after, &mut view_events);
         }
         self.stored.arrivals = changes.arrivals;
+        self.stored.last_number = changes.last_number;
         replace(&mut self.stored.imports, changes.imports);
         replace(&mut self.stored.report.repeats, changes.repeats);
         replace(&mut self.stored.name, changes.name);
@@ -129,6 +130,9 @@ impl Tenant {
         }
         for change in changes.keys {
             self.stored.change_keys(change);
+        }
+        if let Some((agent, id, saved)) = changes.saved_view {
+            self.commit_saved_view(agent, id, saved);
         }
         for change in changes.mentions {
             self.change_mentions(change);
@@ -262,6 +266,7 @@ impl Tenant {
             }
             None => {
                 self.stored.streams.remove(&id);
+                self.remove_personal_views(id);
                 if !self.mentions(id).is_empty() {
                     self.change_mentions(mentions::Change::Seen(id, u64::MAX));
                 }

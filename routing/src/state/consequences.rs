@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::config::{business_hours, policy};
-use super::conversation::{escalate, eviction, resume, start, transfer_exclusion};
+use super::conversation::{asynchronous, escalate, eviction, resume, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
 use super::platform::outbox;
 use super::presence;
@@ -18,6 +18,7 @@ use crate::view::Presence;
 pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     let d = &mut draft;
     queues(d)?;
+    asynchronous::release_stranded(d)?;
     let changed: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in changed {
         start::release_futile_waits(d, id)?;
@@ -32,11 +33,31 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     for id in touched {
         check_capacity(d, id)?;
     }
+    asynchronous::apply_queue_rules(d)?;
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
+    mark_updated(d);
     eviction::schedule(d);
     policy::note_version(d);
     Ok(draft.changes)
+}
+
+/// Advances `updated_at_ms` of the conversations whose fields changed. A transcript entry does so by itself.
+fn mark_updated(d: &mut Draft<'_>) {
+    let (stored, at_ms) = (d.stored(), d.at_ms);
+    for row in d.changes.conversations.values_mut().flatten() {
+        let Some(before) = stored.conversations.get(&row.id) else {
+            continue;
+        };
+        if row.priority != before.priority
+            || row.status() != before.status()
+            || row.notes.disposition != before.notes.disposition
+            || row.features().tags != before.features().tags
+            || !Arc::ptr_eq(&row.attributes, &before.attributes)
+        {
+            Arc::make_mut(row).tracking.updated_at_ms = at_ms;
+        }
+    }
 }
 
 /// Applies changed queue settings and business hours to the conversations already in those queues.
@@ -52,7 +73,7 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
 }
 
 /// Updates an agent's `over_capacity` flag. If the agent is draining (taking no new work) and has finished their last
-/// conversation, also sets them to away.
+/// live conversation, also sets them to away.
 fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     let before = d.stored().agents.get(&id);
     let Some(row) = d.changes.agents.get_mut(&id).and_then(Option::as_mut) else {
@@ -63,7 +84,7 @@ fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     if over_capacity != row.over_capacity {
         Arc::make_mut(row).over_capacity = over_capacity;
     }
-    if row.presence == Presence::Draining && row.load.is_empty() {
+    if row.presence == Presence::Draining && !asynchronous::has_live_work(d, id) {
         presence::set(d, id, Presence::Away(presence::DRAINED.to_owned()))?;
     }
     Ok(())

@@ -2,6 +2,8 @@
 
 pub(super) mod admission;
 pub(super) mod admission_preview;
+pub(super) mod assignment;
+pub(super) mod asynchronous;
 pub(super) mod close;
 #[cfg(test)]
 mod continuation_tests;
@@ -10,6 +12,7 @@ pub(super) mod escalate;
 pub(super) mod eviction;
 pub(super) mod fast_path;
 pub(super) mod idle;
+pub(super) mod merge;
 pub(super) mod message;
 pub(super) mod offer;
 pub(super) mod participants;
@@ -18,5 +21,7 @@ pub(super) mod reroute;
 pub(super) mod resume;
 pub(super) mod snooze;
 pub(super) mod start;
+pub(super) mod status;
 pub(super) mod transfer;
 pub(super) mod transfer_exclusion;
+pub(super) mod update;

@@ -80,8 +80,10 @@ pub(crate) struct Changes {
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
+    pub(super) saved_view: Option<(AgentId, crate::ids::ViewId, Option<Arc<crate::saved_views::SavedView>>)>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
+    pub(super) last_number: u64,
     pub(super) imports: Option<u64>,
     pub(super) repeats: Option<crate::repeats::RepeatProgress>,
     pub(super) turn: Option<OfferTurn>,
@@ -98,6 +100,7 @@ impl<'a> Draft<'a> {
         let changes = Changes {
             at_ms,
             arrivals: base.stored.arrivals,
+            last_number: base.stored.last_number,
             events: room,
             ..Changes::default()
         };
@@ -304,6 +307,11 @@ impl<'a> Draft<'a> {
         self.changes.arrivals
     }
 
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.changes.last_number += 1;
+        self.changes.last_number
+    }
+
     // ---- deadlines
 
     /// Checks that a timer's deadline has been reached, and returns the deadline.
@@ -378,6 +386,7 @@ impl<'a> Draft<'a> {
         }
         let at_ms = self.at_ms;
         self.occupying(id, |row| {
+            row.end_snooze(at_ms);
             track_snoozed_time(row, &stage, at_ms);
             if let Some(since_ms) = row.stage.assigned_at_ms()
                 && stage.assigned_at_ms() != Some(since_ms)
@@ -441,7 +450,7 @@ impl<'a> Draft<'a> {
 fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
     let (was, is) = (row.stage == Stage::Scheduled, *next == Stage::Scheduled);
     let waits = matches!(next, Stage::Waiting | Stage::Offered { .. } | Stage::Scheduled);
-    if was == is && (waits || row.tracking.is_none()) {
+    if was == is && (waits || *row.queueing() == Default::default()) {
         return;
     }
     row.update_queueing(|queueing| {

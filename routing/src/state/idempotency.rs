@@ -116,6 +116,11 @@ fn without_node_fields(mut said: Command) -> Command {
             (*conversation, *classification) = (ConversationId(0), Classification::default());
             attributes.retain(|name, _| is_from_caller(name));
         }
+        // The first attempt changes the conversation from which these are derived.
+        Command::ChangeChannel(change) => {
+            change.customer.0.clear();
+            change.attributes.clear();
+        }
         Command::StartOutbound(start) => {
             (start.conversation, start.classification) = (ConversationId(0), Classification::default());
             start.attributes.retain(|name, _| is_from_caller(name));

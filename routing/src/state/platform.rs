@@ -4,6 +4,7 @@
 
 pub(super) mod archive;
 pub(super) mod bot_turn;
+pub(super) mod channel_change;
 pub(super) mod contacts;
 pub(super) mod erasure;
 pub(super) mod features;
@@ -17,4 +18,5 @@ pub(super) mod outbound;
 pub(super) mod outbox;
 pub(super) mod redaction;
 pub(super) mod resources;
+pub(super) mod saved_views;
 pub(super) mod upload_limits;

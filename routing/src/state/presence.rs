@@ -1,6 +1,6 @@
 //! Agent presence: signing in and out, status changes, disconnection and lease expiry.
 
-use super::conversation::{close, offer, participants, resume, snooze, start};
+use super::conversation::{asynchronous, close, offer, participants, resume, snooze, start};
 use super::draft::Draft;
 use super::rows::agent::presence_name;
 use super::rows::conversation::Stage;
@@ -156,7 +156,8 @@ pub(crate) fn lease_end(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Re
     Ok(d.receipt())
 }
 
-fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
+/// Passes a conversation whose assignee is gone to an agent in its conference, or to the front of its queue.
+pub(crate) fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
     if participants::succeed(d, id, reason)? {
         return Ok(());
     }
@@ -167,7 +168,7 @@ fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Resul
 
 /// Takes an agent offline and releases their work.
 ///
-/// Each assigned conversation is handed to another agent in its conference, or else returns to the front of its queue.
+/// Each live conversation is handed to another agent in its conference, or else returns to the front of its queue.
 /// The agent's wrap-ups, invitations and participant roles end. Paused conversations keep their assignee, unless they
 /// are waiting to resume.
 fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Result<(), Rejection> {
@@ -176,15 +177,12 @@ fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Resu
     for id in held(d, agent) {
         participants::is_offline(d, id, agent)?;
         match d.conversation(id)?.stage {
+            _ if asynchronous::keeps_assignee(d, d.conversation(id)?) => {}
             Stage::Assigned { agent: owner, .. } if owner == agent => lose(d, id, &reason)?,
             Stage::WrapUp { agent: owner, .. } if owner == agent => close::end_wrap_up(d, id)?,
             _ => {}
         }
     }
-    debug_assert!(
-        held(d, agent)
-            .iter()
-            .all(|id| d.conversation(*id).is_ok_and(|row| !row.occupants().contains(&agent)))
-    );
+    debug_assert!(!asynchronous::has_live_work(d, agent));
     Ok(())
 }

@@ -61,6 +61,7 @@ struct TenantHeader {
     name: Arc<str>,
     arrivals: u64,
     imports: u64,
+    last_number: u64,
     expire_at_ms: Option<Millis>,
     resources_version: u64,
     turns: Arc<RotationState>,
@@ -78,6 +79,7 @@ struct TenantHeader {
     seeds: u64,
     redacted: u64,
     holds: u64,
+    saved_views: u64,
     archive: u64,
     conversations: u64,
     tombstones: u64,
@@ -123,6 +125,7 @@ impl CapturedState {
                 name: stored.name.clone(),
                 arrivals: stored.arrivals,
                 imports: stored.imports,
+                last_number: stored.last_number,
                 expire_at_ms: stored.expire_at_ms,
                 resources_version: stored.resources_version,
                 turns: stored.turns.clone(),
@@ -139,6 +142,7 @@ impl CapturedState {
                 seeds: stored.keys.seeds.len() as u64,
                 redacted: stored.keys.redacted.len() as u64,
                 holds: stored.holds.len() as u64,
+                saved_views: stored.saved_views.len() as u64,
                 archive: stored.archive.len() as u64,
                 conversations: stored.conversations.len() as u64,
                 tombstones: stored.tombstones.rows().len() as u64,
@@ -161,6 +165,7 @@ impl CapturedState {
             // A tenant can grow these beyond the limit of one frame, which would stop the whole shard's snapshots.
             stored.keys.redacted.iter().try_for_each(|entry| out.frame(&entry))?;
             stored.holds.iter().try_for_each(|hold| out.frame(&hold))?;
+            stored.saved_views.iter().try_for_each(|row| out.frame(&row))?;
             stored.archive.iter().try_for_each(|object| out.frame(object))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
@@ -255,7 +260,7 @@ impl HasSettings for Queue {
 impl HasSettings for Agent {
     type Settings = AgentSettings;
     type Rest = (
-        (Presence, BTreeMap<Channel, u16>, Millis, u64, u8, bool),
+        (Presence, BTreeMap<Channel, u16>, Millis, u64, u8, bool, bool),
         (Millis, Vec<Millis>, u32, Millis, Arc<HandleTimes>),
     );
 
@@ -267,6 +272,7 @@ impl HasSettings for Agent {
             self.agent_seq,
             self.timeouts_in_a_row,
             self.over_capacity,
+            self.disabled,
         );
         let lately = (
             self.signed_in_at_ms,
@@ -279,7 +285,7 @@ impl HasSettings for Agent {
     }
 
     fn of(settings: AgentSettings, (now, lately): Self::Rest) -> Self {
-        let (presence, load, idle_since_ms, agent_seq, timeouts_in_a_row, over_capacity) = now;
+        let (presence, load, idle_since_ms, agent_seq, timeouts_in_a_row, over_capacity, disabled) = now;
         let (signed_in_at_ms, recent, handled_today, today_since_ms, speeds) = lately;
         Self {
             settings: Arc::new(settings),
@@ -289,6 +295,7 @@ impl HasSettings for Agent {
             agent_seq,
             timeouts_in_a_row,
             over_capacity,
+            disabled,
             signed_in_at_ms,
             recent,
             handled_today,
@@ -463,6 +470,7 @@ impl FrameReader<'_> {
         let resources = self.rows(header.resources)?;
         let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
         let holds = Arc::new(self.frame_map(header.holds)?);
+        let saved_views = self.rows(header.saved_views)?;
         let objects = (0..header.archive).map(|_| self.frame::<ArchiveObject>());
         let archive = Arc::new(objects.collect::<io::Result<Catalog>>()?);
         let (skills, rules) = (self.settings()?, self.settings()?);
@@ -476,12 +484,14 @@ impl FrameReader<'_> {
             name: header.name,
             arrivals: header.arrivals,
             imports: header.imports,
+            last_number: header.last_number,
             expire_at_ms: header.expire_at_ms,
             resources_version: header.resources_version,
             turns: header.turns,
             feed: header.feed,
             audit: header.audit,
             holds,
+            saved_views,
             archive,
             uploads: header.uploads,
             files_bytes: header.files_bytes,

@@ -2,7 +2,8 @@
 
 use super::config::calendar;
 use super::conversation::{
-    close, deferred_admission, escalate, eviction, idle, offer, participants, relax, snooze, start, transfer,
+    asynchronous, close, deferred_admission, escalate, eviction, idle, offer, participants, relax, snooze, start,
+    transfer,
 };
 use super::draft::Draft;
 use super::idempotency::WindowKey;
@@ -28,6 +29,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::RingOpens { conversation, ring } => relax::ring_opens(d, conversation, ring),
         Timer::IdlePause { conversation, epoch } => idle::idle(d, conversation, epoch),
         Timer::SilentAbandon { conversation, epoch } => idle::abandoned(d, conversation, epoch),
+        Timer::AssigneeAbsent { conversation } => asynchronous::assignee_absent(d, conversation),
         Timer::QuarterHour => report::quarter_hour(d),
         Timer::Scheduled { conversation } => snooze::due(d, conversation),
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),

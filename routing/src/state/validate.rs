@@ -152,6 +152,13 @@ pub(crate) fn level(level: u8) -> Result<(), Rejection> {
 }
 
 pub(crate) fn customer(customer: &CustomerId) -> Result<(), Rejection> {
+    if customer.is_company() {
+        return Err(invalid("customer", "this is the ID of a company, not of a customer"));
+    }
+    contact_or_company(customer)
+}
+
+pub(crate) fn contact_or_company(customer: &CustomerId) -> Result<(), Rejection> {
     if customer.0.is_empty() {
         return Err(invalid("customer", "the customer ID must not be empty"));
     }

@@ -47,6 +47,7 @@ impl Naive {
     /// Returns whether the conversation can be offered at all, regardless of the agent.
     fn offerable(&self, demand: &Demand) -> bool {
         !demand.held
+            && !demand.awaits_pick
             && !demand.awaits_opening
             && self
                 .reserved

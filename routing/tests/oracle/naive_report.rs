@@ -158,11 +158,11 @@ impl NaiveReport {
                     let to_ms = until_ms.min(quarter_ms + QUARTER_HOUR_MS);
                     let ms = to_ms - from_ms;
                     from_ms = to_ms;
-                    if !span.signed_in && span.held == 0 {
+                    if !span.signed_in {
                         continue;
                     }
                     let time = &mut self.row(quarter_ms, Subject::Time { agent }).time;
-                    time.signed_in_ms += if span.signed_in { ms } else { 0 };
+                    time.signed_in_ms += ms;
                     time.available_ms += if span.available { ms } else { 0 };
                     time.handling_ms += if span.held > 0 { ms } else { 0 };
                     time.idle_ms += if span.held == 0 && span.available { ms } else { 0 };
@@ -256,19 +256,27 @@ impl NaiveReport {
         });
         let queue = of_handled.or(lost.as_ref().map(|(queue, _)| *queue));
         let reason = lost.map(|(_, reason)| reason);
-        let warm = self.conversations[&id].leg.is_some() && reason == Some(UnassignReason::Transferred);
+        let warm = reason == Some(UnassignReason::Transferred)
+            && self.conversations[&id].leg.as_ref().is_some_and(|next| {
+                events
+                    .iter()
+                    .any(|event| matches!(event, Event::Participant { agent, .. } if *agent == next.agent))
+            });
         let transferred = !handled && reason == Some(UnassignReason::Transferred);
         let of = |phase: Phase| -> u64 {
             let stretches = leg.stretches.iter().filter(|(is, ..)| *is == phase);
             stretches.map(|(_, from_ms, to_ms)| to_ms - from_ms).sum()
         };
-        let (mut attention, mut roundings) = (0, 0);
+        let (mut attention, mut roundings, mut offline_ms) = (0, 0, 0);
+        let live = self.view(id).live;
         let spans = &self.spans[&leg.agent];
         let ends = spans.iter().skip(1).map(|span| span.from_ms).chain([at_ms]);
         for (span, until_ms) in spans.iter().zip(ends) {
             for (phase, from_ms, to_ms) in &leg.stretches {
                 let (from_ms, to_ms) = (span.from_ms.max(*from_ms), until_ms.min(*to_ms));
-                if *phase != Phase::Paused && from_ms < to_ms {
+                if *phase == Phase::Assigned && !span.signed_in {
+                    offline_ms += to_ms.saturating_sub(from_ms);
+                } else if *phase != Phase::Paused && from_ms < to_ms {
                     attention += (to_ms - from_ms) * WHOLE / span.held;
                     roundings += 1 + (to_ms / QUARTER_HOUR_MS - from_ms / QUARTER_HOUR_MS);
                 }
@@ -279,8 +287,8 @@ impl NaiveReport {
             let sum = self.attention.entry(key.clone()).or_default();
             *sum = (sum.0 + attention, sum.1 + roundings);
             let work = &mut self.rows.entry(key).or_default().work;
-            work.talk_ms += of(Phase::Assigned);
-            work.hold_ms += of(Phase::Paused);
+            work.talk_ms += of(Phase::Assigned) - offline_ms;
+            work.hold_ms += if live { of(Phase::Paused) } else { 0 };
             work.wrap_ms += of(Phase::WrapUp);
             work.handled += u64::from(handled || transferred);
             work.transferred_warm += u64::from(transferred && warm);

@@ -138,7 +138,9 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
             .take_while(|step| step.is_active_in_queue() || step.phase == Phase::Scheduled);
         let is_kept = |step: &Step| match step.phase {
             Phase::Scheduled => true,
-            Phase::Waiting | Phase::Offered => step.unanswered && step.left_at_ms.is_some(),
+            Phase::Waiting | Phase::Offered => {
+                (step.unanswered || step.channel.is_asynchronous()) && step.left_at_ms.is_some()
+            }
             _ => false,
         };
         let is_served_when_absent = steps[last].callback || life.into_iter().any(is_kept);

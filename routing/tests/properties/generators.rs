@@ -153,7 +153,7 @@ pub(crate) fn act() -> impl Strategy<Value = Act> {
         1 => (0..AGENTS).prop_map(Act::RemoveAgent),
         1 => any().prop_map(Act::Fire),
     ];
-    prop_oneof![8 => start, 3 => talk, 4 => agents, 12 => life, 2 => settings, 3 => parts::part().prop_map(Act::Part)]
+    prop_oneof![8 => start, 3 => talk, 4 => agents, 12 => life, 2 => settings, 5 => parts::part().prop_map(Act::Part)]
 }
 
 /// Returns the commands that create two skills, three varied queues and five varied agents, and sign in two agents.
@@ -190,6 +190,12 @@ pub(crate) fn agent(n: u8) -> AgentId {
 pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     let bit = |at: u16| shape >> at & 1 == 1;
     let mut s = QueueSettings::named(&format!("q{n}"));
+    s.pick_only = shape % 7 == 6;
+    s.absent_assignee = [
+        AbsentAssignee::Keep,
+        AbsentAssignee::RequeueOnReply,
+        AbsentAssignee::RequeueAfterMs(300),
+    ][usize::from(shape % 3)];
     if bit(0) {
         s.order = Order::LinearAging {
             step_ms: if bit(1) { 40 } else { 4_000 },

@@ -1,12 +1,13 @@
 //! Generators of random commands for participants, snoozes, callbacks and ratings, for tests with a queue manager.
 
 use proptest::prelude::*;
-use routing::command::{Author, Command, Role, Schedule, ScheduleUntil};
+use routing::command::{Author, Command, Principal, Role, Schedule, ScheduleUntil};
 use routing::event::Phase;
+use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::Millis;
 use routing::state::Tenant;
 
-use super::{agent, body, hold, pick};
+use super::{agent, body, hold, pick, queue};
 
 /// A template for a random participant, snooze, callback or rating command. Its numeric fields pick one of the existing
 /// conversations or agents.
@@ -22,6 +23,9 @@ pub(crate) enum Part {
     Begin(u8),
     Callback(u8),
     Rate(u8, u8),
+    /// Updates a conversation: (conversation, status, assignee, other fields).
+    Update(u8, u8, Option<u8>, u8),
+    Merge(u8, u8),
 }
 
 pub(super) fn part() -> impl Strategy<Value = Part> {
@@ -37,13 +41,45 @@ pub(super) fn part() -> impl Strategy<Value = Part> {
         1 => any().prop_map(Part::Begin),
         2 => any().prop_map(Part::Callback),
         1 => (any(), 1..6u8).prop_map(|(c, rating)| Part::Rate(c, rating)),
+        12 => (any(), any(), prop::option::of(any()), any()).prop_map(|(c, s, a, rest)| Part::Update(c, s, a, rest)),
+        2 => (any(), any()).prop_map(|(c, source)| Part::Merge(c, source)),
     ]
 }
 
 impl Part {
     pub(crate) fn command(&self, tenant: &Tenant, now_ms: Millis) -> Option<Command> {
         let owned = [Phase::Assigned, Phase::Paused];
+        let editor = || Editor {
+            by: Principal::Agent(agent(0)),
+            supervising: true,
+        };
         Some(match self {
+            Self::Update(c, status, assignee, rest) => {
+                let snoozed = StatusChange::SnoozedUntil(now_ms + 10 * u64::from(*rest));
+                let statuses = [
+                    StatusChange::Open,
+                    StatusChange::Pending,
+                    snoozed,
+                    StatusChange::Resolved,
+                ];
+                Command::UpdateConversation {
+                    conversation: pick(tenant, *c, &[])?.conversation,
+                    editor: editor(),
+                    update: Box::new(Update {
+                        status: statuses.get(usize::from(status % 6)).copied(),
+                        assignee: assignee.map(|a| (a < 200).then(|| agent(a))),
+                        queue: (rest % 5 == 1).then(|| queue(*rest)),
+                        priority: (rest % 4 == 1).then_some(rest % 10),
+                        spam: (rest % 7 == 1).then_some(true),
+                        ..Update::default()
+                    }),
+                }
+            }
+            Self::Merge(c, source) => Command::MergeConversations {
+                conversation: pick(tenant, *c, &[])?.conversation,
+                source: pick(tenant, *source, &[])?.conversation,
+                editor: editor(),
+            },
             Self::Invite(c, a, confer) => {
                 let (conversation, by, epoch) = hold(pick(tenant, *c, &owned)?)?;
                 let role = if *confer { Role::Conference } else { Role::Consult };

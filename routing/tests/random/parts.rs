@@ -9,13 +9,14 @@ use routing::contacts::ContactUpdate;
 use routing::event::ConversationView;
 use routing::features::{BotState, PushSubscription};
 use routing::files::Blob;
+use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::*;
 use routing::keys::RuleNumber;
 use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 use routing::turn::{BotActions, BotOutcome, Turn};
 
-use super::{agent, author, body, conversation, epoch, queue};
+use super::{agent, author, body, conversation, epoch, principal, queue};
 
 /// The time at which a run starts.
 const START_MS: u64 = 1_000_000;
@@ -74,6 +75,52 @@ fn feature_command() -> impl Strategy<Value = Command> {
     ]
 }
 
+pub(super) fn triage() -> impl Strategy<Value = Command> {
+    let editor = || (principal(), prop::bool::weighted(0.8)).prop_map(|(by, supervising)| Editor { by, supervising });
+    let status = prop_oneof![
+        Just(StatusChange::Open),
+        Just(StatusChange::Pending),
+        (0u64..900_000).prop_map(|ms| StatusChange::SnoozedUntil(START_MS + ms)),
+        Just(StatusChange::Resolved),
+    ];
+    let fields = (
+        option::of(status),
+        option::of(option::weighted(0.8, agent())),
+        option::weighted(0.2, queue()),
+        option::weighted(0.2, 0u8..11),
+        option::weighted(0.2, any::<bool>()),
+        option::weighted(0.2, "[ab]"),
+    );
+    let update = fields.prop_map(|(status, assignee, queue, priority, spam, subject)| {
+        Box::new(Update {
+            status,
+            assignee,
+            queue,
+            priority,
+            spam,
+            attributes: subject
+                .map(|text| ("subject".to_owned(), Some(Value::Text(text))))
+                .into_iter()
+                .collect(),
+            ..Update::default()
+        })
+    });
+    let update =
+        (conversation(), editor(), update).prop_map(|(conversation, editor, update)| Command::UpdateConversation {
+            conversation,
+            editor,
+            update,
+        });
+    let merge = (conversation(), conversation(), editor()).prop_map(|(conversation, source, editor)| {
+        Command::MergeConversations {
+            conversation,
+            source,
+            editor,
+        }
+    });
+    prop_oneof![4 => update, 1 => merge].boxed()
+}
+
 fn role() -> impl Strategy<Value = Role> {
     prop_oneof![
         3 => Just(Role::Consult),
@@ -124,8 +171,16 @@ pub(super) fn with_hours(
         queue().prop_map(WhenClosed::MoveQueue),
     ];
     let calendar = proptest::option::weighted(0.4, calendar());
-    (settings, calendar, when_closed).prop_map(|((id, settings), calendar, when_closed)| {
+    let absent = prop_oneof![
+        Just(AbsentAssignee::Keep),
+        Just(AbsentAssignee::RequeueOnReply),
+        (0u64..60_000).prop_map(AbsentAssignee::RequeueAfterMs),
+    ];
+    let all = (settings, calendar, when_closed, absent, prop::bool::weighted(0.2));
+    all.prop_map(|((id, settings), calendar, when_closed, absent_assignee, pick_only)| {
         let settings = QueueSettings {
+            absent_assignee,
+            pick_only,
             calendar,
             when_closed,
             ..settings
@@ -186,6 +241,7 @@ fn platform() -> impl Strategy<Value = Command> {
             by: by(),
             name: "a.png".to_owned(),
             bytes,
+            private: false,
         }),
         (file(), bytes(), bytes()).prop_map(|(file, offset, bytes)| Command::AppendFile {
             file,
@@ -277,6 +333,15 @@ fn platform() -> impl Strategy<Value = Command> {
                 recipients: whom,
             }
         }),
+        (agent(), 0u128..3, any::<Option<bool>>()).prop_map(|(agent, view, shared)| Command::PutView {
+            agent,
+            view: routing::ids::ViewId(view),
+            saved: shared.map(|shared| routing::saved_views::SavedView {
+                name: "Open".to_owned(),
+                filter: [("status".to_owned(), "open".to_owned())].into(),
+                shared
+            }),
+        }),
         (agent(), 0u64..40).prop_map(|(agent, until)| Command::MarkMentionsSeen { agent, until }),
         conversation().prop_map(|conversation| Command::RequestHuman { conversation }),
         turn(),
@@ -328,6 +393,19 @@ fn platform() -> impl Strategy<Value = Command> {
                 name: "driver".to_owned(),
                 contact: joins.then_some((reach, customer)),
             }
+        }),
+        (conversation(), customer()).prop_map(|(conversation, customer)| {
+            Command::ChangeChannel(Box::new(routing::channels::ChannelChange {
+                conversation,
+                by: Principal::Admin("ops".to_owned()),
+                channel: Channel("line".to_owned()),
+                to: ChannelAddress {
+                    account: "line".into(),
+                    address: customer.0.as_str().into(),
+                },
+                customer,
+                attributes: [].into(),
+            }))
         }),
         feature_command(),
         (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, delivery)| Command::UpdateDelivery {

@@ -12,7 +12,7 @@ use routing::keys::RuleNumber;
 use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 
-use super::{customers, participants, settings};
+use super::{customers, participants, settings, triage};
 use participants::schedule;
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -449,6 +449,7 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
             by: Principal::Admin("root".to_owned()),
             name: "a.png".to_owned(),
             bytes,
+            private: false,
         },
         ("part", _) => Command::AppendFile {
             file,
@@ -529,6 +530,8 @@ pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -
             visitor: CustomerId(args.next("visitor")?.to_owned()),
             customer: CustomerId(args.next("customer")?.to_owned()),
         },
+        "update" => triage::update(names, args)?,
+        "merge" => triage::merge(names, args)?,
         "upload" => upload(names, args)?,
         "keys" => Command::InitializeKeys { seed: [7; 16] },
         "forget" => Command::Erase {

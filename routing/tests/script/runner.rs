@@ -8,7 +8,7 @@
 //! - `quiet all|people|decisions` prints all events, hides those meant for the queue manager, or hides all events.
 //! - `reports on|off` prints each report row that the state emits, or only their number.
 //! - `restart` restores the state from a snapshot and starts a new queue manager, as a new leader would.
-//! - `show conversations|agents|queues|demands|timers|report|mentions` and `show stream AGENT [after=N]` print the
+//! - `show conversations|inbox|agents|queues|demands|timers|report|mentions` and `show stream AGENT [after=N]` print the
 //!   state.
 //! - `show why|words CONVERSATION [AGENT]` explains a conversation's routing as raw data or in sentences.
 //! - `show estimate|decision CONVERSATION` prints its position and estimated wait, or the reasons for its last offer.
@@ -37,7 +37,7 @@ use routing::state::State;
 use routing::view::Views;
 
 use super::parse::{self, Arguments, Names};
-use super::{policy, trace};
+use super::{policy, trace, triage};
 
 const TENANT: TenantId = TenantId(1);
 /// The maximum number of loop iterations in the `run` and `due` script commands. Exceeding it is treated as an infinite
@@ -419,6 +419,11 @@ impl Runner {
                 for view in tenant.conversations(None) {
                     let (last, read) = (view.last_seq, &view.read);
                     writeln!(out, "{} last={last} read={}", self.names.view(&view), read.len())?;
+                }
+            }
+            "inbox" => {
+                for view in tenant.conversations(None) {
+                    writeln!(out, "{}", triage::inbox_row(&self.names, &view))?;
                 }
             }
             "agents" => {

@@ -264,6 +264,12 @@ pub(super) fn queue(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Com
         },
         text: args.key("closing_text").unwrap_or_default().to_owned(),
     };
+    s.pick_only = args.flag("pick_only");
+    s.absent_assignee = match args.key("absent") {
+        None => AbsentAssignee::Keep,
+        Some("reply") => AbsentAssignee::RequeueOnReply,
+        Some(after) => AbsentAssignee::RequeueAfterMs(millis(after)?),
+    };
     s.close_when_offline = args.flag("close_when_offline");
     s.handoff_queue = args.key("people").map(|name| names.queue(name));
     s.cross_queue = CrossQueueTerms {

@@ -63,6 +63,7 @@ impl Names {
             Timer::AbandonHold { conversation } => format!("abandon_hold {}", self.c(*conversation)),
             Timer::PreferenceEnd { conversation } => format!("preference_end {}", self.c(*conversation)),
             Timer::ExclusionEnd { conversation } => format!("exclusion_end {}", self.c(*conversation)),
+            Timer::AssigneeAbsent { conversation } => format!("assignee_absent {}", self.c(*conversation)),
             Timer::DeliveryDeadline { conversation } => format!("delivery_deadline {}", self.c(*conversation)),
             Timer::Archive { conversation } => format!("archive {}", self.c(*conversation)),
             Timer::LeaseEnd { agent } => format!("lease_end {}", self.a(*agent)),
@@ -250,6 +251,12 @@ impl Names {
             EntryKind::Moved { queue } => format!("moved to {}", self.q(*queue)),
             EntryKind::Paused => "paused".to_owned(),
             EntryKind::Resumed => "resumed".to_owned(),
+            EntryKind::Updated { change, .. } => format!("updated {change:?}"),
+            EntryKind::Merged {
+                conversation,
+                direction,
+                ..
+            } => format!("merged {direction:?} {}", self.c(*conversation)),
             EntryKind::Closed { outcome } => format!("closed ({outcome:?})"),
             EntryKind::Reopened => "reopened".to_owned(),
             EntryKind::Whisper { agent, body } => format!("{} whispers \"{}\"", self.a(*agent), body.text),
@@ -265,6 +272,7 @@ impl Names {
                 bytes,
                 ..
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
+            EntryKind::ChannelChanged { channel } => format!("continues on {}", channel.0),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
             EntryKind::Sender {
                 of, address, source, ..
@@ -557,6 +565,7 @@ impl Names {
                 let (customer, by) = (&fact.customer.0, self.principal(&fact.by));
                 format!("customer {customer} updated by {by}: {:?}", fact.update)
             }
+            Event::CapacityWaived { agent } => format!("{} goes beyond capacity", self.a(*agent)),
             Event::Derived { source, conversation } => {
                 format!("{} derives from {}", self.c(*conversation), self.c(*source))
             }

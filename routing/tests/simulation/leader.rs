@@ -201,18 +201,23 @@ impl Leader {
         };
         for agent in &agents {
             let may = (told.supplies.get(agent)).is_some_and(|supply| told.eligible(&demand, supply));
-            must('D', may && !demand.held && !demand.awaits_opening, || {
-                format!(
-                    "{conversation} is offered to {agent}, who is not eligible: {demand:?}, {:?}",
-                    told.supplies.get(agent)
-                )
-            })?;
+            must(
+                'D',
+                may && !demand.held && !demand.awaits_pick && !demand.awaits_opening,
+                || {
+                    format!(
+                        "{conversation} is offered to {agent}, who is not eligible: {demand:?}, {:?}",
+                        told.supplies.get(agent)
+                    )
+                },
+            )?;
         }
         if let Some(queue) = told.queues.get(&demand.queue) {
             let taken = agents.first().and_then(|agent| told.supplies.get(agent));
             let overtaken = told.demands.values().find(|other| {
                 other.queue == demand.queue
                     && !other.held
+                    && !other.awaits_pick
                     && !other.awaits_opening
                     && naive::before(queue, told.now_ms, other, &demand).is_lt()
                     && !self.refused.contains_key(&other.conversation)

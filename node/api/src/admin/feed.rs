@@ -144,7 +144,7 @@ impl FeedReader {
 
     fn gone(&self, first: u64, why: &str) -> Problem {
         let detail = format!(
-            "{why}; fetch the current conversations from `/v1/admin/tenants/{}/conversations?status=open`, then resume after `{}`",
+            "{why}; fetch the current conversations from `/v1/admin/tenants/{}/conversations?status=open,pending,snoozed`, then resume after `{}`",
             self.feed.tenant,
             self.feed.cursor(first - 1)
         );

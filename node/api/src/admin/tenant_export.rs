@@ -30,6 +30,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::resources::AnyResourceVersion;
+use crate::companies::Company;
 use crate::customers::Contact;
 use crate::model::agent::Agent;
 use crate::policy_versions::current_policy;
@@ -44,8 +45,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 
 /// Exports all of a tenant's data.
 ///
-/// Each line is an object with `type` and `data`. The types are, in order: `tenant`, `policy`, `resource`, `agent`,
-/// `contact`, `conversation` followed by each `entry` of its transcript, `audit` and `end`. Secrets are omitted, and
+/// Each line is an object with `type` and `data`. The types are, in order: `tenant`, `policy`, `resource`, `agent` and `view`,
+/// `contact` and `company`, `conversation` followed by each `entry` of its transcript, `audit` and `end`. Secrets are omitted, and
 /// files appear as references in entries. The export is complete only if its last record is `end`, which holds the
 /// number of records of each type and the SHA-256 hash of all earlier lines. Changes during the export may be missing.
 ///
@@ -126,6 +127,7 @@ impl Exporter {
             }
         }
         self.agents().await?;
+        self.saved_views(None).await?;
         self.contacts().await?;
         self.conversations().await?;
         self.audit_log().await?;
@@ -133,6 +135,17 @@ impl Exporter {
         let sha256: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
         let trailer = json!({ "counts": self.counts, "sha256": sha256 });
         self.write("end", trailer).await
+    }
+
+    /// Writes the personal views of `owner`, or the shared views if it is `None`.
+    async fn saved_views(&mut self, owner: Option<routing::ids::AgentId>) -> Result<(), Problem> {
+        for (id, view) in self.state.query(self.identity.tenant, query::SavedViews(owner)).await? {
+            if view.shared == owner.is_none() {
+                let data = json!({ "id": id, "owner": owner, "name": view.name, "filter": view.filter });
+                self.write("view", data).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn agents(&mut self) -> Result<(), Problem> {
@@ -144,6 +157,7 @@ impl Exporter {
                 .await?;
             for record in &page {
                 self.write("agent", json!(Agent::from(record))).await?;
+                self.saved_views(Some(record.agent)).await?;
             }
             if !is_full(&page, limit) {
                 return Ok(());
@@ -162,7 +176,10 @@ impl Exporter {
             let is_last = !is_full(&page, limit);
             after = page.last().map(|profile| profile.customer.clone());
             for profile in page {
-                self.write("contact", json!(Contact::from(profile))).await?;
+                match profile.customer.is_company() {
+                    true => self.write("company", json!(Company::from(profile))).await?,
+                    false => self.write("contact", json!(Contact::from(profile))).await?,
+                }
             }
             if is_last {
                 return Ok(());

@@ -107,7 +107,7 @@ fn events(schemas: &mut Value) -> Map<String, Value> {
         if kind != UNKNOWN {
             let mut data = entry.clone();
             data["properties"]["content"] = reference(&format!("EntryContent{}", pascal_case(kind)));
-            types.insert(format!("conversation.{kind}"), (content["description"].clone(), data));
+            types.insert(EventPayload::entry_type(kind), (content["description"].clone(), data));
         }
     }
     for payload in elements(&payloads["oneOf"]) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::service::message_text::{RICH, text_and_choices};
+use engine::message_text::{RICH, text_and_choices};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::Text;
@@ -103,7 +103,7 @@ pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
             })
             .0,
         ),
-        EntryKind::File { author, name, .. } if name != routing::files::ORIGINAL_EMAIL => (author, name.clone()),
+        EntryKind::File { author, name, .. } if entry.kind.for_customer() => (author, name.clone()),
         _ => return None,
     };
     (!matches!(

@@ -240,3 +240,15 @@ fn text_after_inline_image_is_included() {
     assert_eq!(inbound.text, "Look:\nCan I have another?");
     assert_eq!(inbound.files[0].0, "pot.png");
 }
+
+#[tokio::test]
+async fn formatted_reply_has_text_and_html_alternatives() {
+    let message = OutboundMessage {
+        html: Some("<p><strong>明日</strong>です。</p>".to_owned()),
+        ..going("hana@mail.example")
+    };
+    let raw = mailer().write(&message, (None, None)).unwrap().formatted();
+    let parsed = mail_parser::MessageParser::new().parse(&raw).unwrap();
+    assert_eq!(parsed.body_text(0).unwrap().trim(), message.text);
+    assert_eq!(parsed.body_html(0).as_deref(), message.html.as_deref());
+}

@@ -76,7 +76,7 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
 }
 
 async fn waiting(rig: &TestNode) -> usize {
-    let page = rig.get("/v1/conversations?status=waiting", &supervisor()).await.ok();
+    let page = rig.get("/v1/conversations?phase=waiting", &supervisor()).await.ok();
     page["total"].as_u64().unwrap() as usize
 }
 
@@ -226,6 +226,7 @@ async fn attachments_are_never_dropped_silently() {
             by: Principal::Customer(CustomerId(field("customer"))),
             name: "file".to_owned(),
             bytes: 1,
+            private: false,
         };
         rig.run(OWN_TENANT, begin);
     }

@@ -3,7 +3,7 @@
 use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
-use testing::{AIKO, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
 async fn put(rig: &TestNode, resource: &str, body: Value) {
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{resource}");
@@ -170,7 +170,7 @@ async fn customer_reply_joins_outbound_conversation() {
     add_gateway(&rig, "sms").await;
     let id = id_of(start(&rig, "sms", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
     gateway_calls(&rig, "id=1&from=819012345678&text=thanks").await;
-    assert_eq!(contents(&rig, &id).await[1]["body"]["text"], "thanks");
+    assert_eq!(contents(&rig, &id).await[2]["body"]["text"], "thanks");
 }
 
 #[tokio::test]
@@ -193,10 +193,8 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
     let (aiko, to) = (agent("aiko"), json!({"to": {"address": "090-1234-5678"}}));
     let id = id_of(start_as(&rig, &aiko, "web_chat", "kai", to).await);
     rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
-    let epoch = rig.offer(&id, AIKO).0;
     let path = format!("/v1/conversations/{id}");
     let act = async |act: &str, body: Value| rig.post(&format!("{path}/{act}"), &aiko, body).await.ok();
-    act("offer/accept", json!({"epoch": epoch})).await;
 
     delete(&rig, "channel/gateway").await;
     let reply = act("messages", json!({"body": {"text": "Still there?"}})).await;
@@ -230,7 +228,7 @@ async fn a_reply_keeps_its_route_when_the_customer_changes_accounts() {
     let to = json!({"to": {"account": "second", "address": "090-1234-5678"}});
     let id = id_of(start(&rig, "sms", "kai", to).await);
     gateway_calls(&rig, "id=1&from=819012345678&text=hello").await;
-    assert_eq!(contents(&rig, &id).await.len(), 2);
+    assert_eq!(contents(&rig, &id).await.len(), 3, "two messages and the assignment");
     assert_eq!(unsent(&rig, &id, 1).as_deref(), Some("second +819012345678"));
 }
 
@@ -288,7 +286,45 @@ async fn an_agent_cannot_give_a_number_to_an_account_by_writing_to_it() {
     let to = json!({"to": {"address": "090-1234-5678"}});
     let id = id_of(start_as(&rig, &agent("aiko"), "sms", "kai", to).await);
     gateway_calls(&rig, "id=1&from=819012345678&text=thanks").await;
-    assert_eq!(contents(&rig, &id).await[1]["body"]["text"], "thanks");
+    assert_eq!(contents(&rig, &id).await[2]["body"]["text"], "thanks");
     let listed = rig.get("/v1/conversations", &customer("kai")).await.ok();
     assert_eq!(listed["conversations"], json!([]));
+}
+
+#[tokio::test]
+async fn chat_continues_by_sms_in_the_same_conversation() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    add_gateway(&rig, "sms").await;
+    let (id, epoch) = rig.assigned_conversation().await;
+    let path = format!("/v1/conversations/{id}");
+    let by_sms = json!({"account": "gateway", "address": "+819012345678"});
+    let unknown = rig.post(&format!("{path}/channel"), &aiko, by_sms.clone()).await;
+    assert_eq!(unknown.problem(), (422, "no_address"));
+
+    let before = rig.get(&path, &aiko).await.ok();
+    add_address(&rig, before["customer"].as_str().unwrap(), "sms", "+819012345678").await;
+    let listed = rig.get(&format!("{path}/channels"), &aiko).await.ok();
+    let expected = json!([{"account": "gateway", "channel": "sms", "address": "+819012345678", "current": false}]);
+    assert_eq!(listed["channels"], expected);
+    rig.post(&format!("{path}/channel"), &aiko, by_sms).await.ok();
+    let after = rig.get(&path, &aiko).await.ok();
+    assert_eq!((&after["channel"], &after["live"]), (&json!("sms"), &json!(false)));
+    assert_eq!(after["assignee"], before["assignee"]);
+
+    let farewell = json!({"body": {"text": "OK, text me."}});
+    rig.post(&format!("{path}/messages"), &customer("ann"), farewell)
+        .await
+        .ok();
+    let message = json!({"epoch": epoch, "body": {"text": "It has shipped."}});
+    let sent = rig.post(&format!("{path}/messages"), &aiko, message).await.ok();
+    let destination = unsent(&rig, &id, sent["seq"].as_u64().unwrap());
+    assert_eq!(destination.as_deref(), Some("gateway +819012345678"));
+    gateway_calls(&rig, "id=1&from=09012345678&text=Thanks").await;
+    assert_eq!(contents(&rig, &id).await.last().unwrap()["body"]["text"], "Thanks");
+
+    let upload = format!("{path}/files?name=internal.png&private=true");
+    let uploaded = testing::uploads::send(&rig, "POST", &upload, &aiko, &[], testing::uploads::PNG).await;
+    assert_eq!(uploaded.status(), 201);
+    let last = contents(&rig, &id).await.len() as u64;
+    assert_eq!(unsent(&rig, &id, last), None, "a private file is not sent");
 }

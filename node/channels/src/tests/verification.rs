@@ -439,3 +439,46 @@ async fn erasure_covers_email_with_a_different_reply_to() {
         assert_eq!(rig.get(&path(conversation), &staff).await.status, status);
     }
 }
+
+#[tokio::test]
+async fn visitor_loses_access_to_a_chat_that_continues_by_email() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    let token = visitor(&rig, None).await;
+    let chat = chat(&rig, &token, json!({"email": HANA})).await;
+    let path = format!("/v1/conversations/{chat}");
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let accept = json!({"epoch": rig.offer(&chat, testing::AIKO)});
+    rig.post(&format!("{path}/offer/accept"), &aiko, accept).await.ok();
+    let by_email = json!({"account": "mailbox", "address": HANA});
+    rig.post(&format!("{path}/channel"), &aiko, by_email).await.ok();
+
+    let reply = deliver(&rig, HANA, AUTHENTICATED, Some(&chat), "My door code is 1234.").await;
+    assert_eq!((id(&reply), &reply["channel"]), (chat.as_str(), &json!("email")));
+    let all = entries(&rig, &chat, &aiko).await;
+    assert_eq!(last_of_kind(&all, "message")["author"]["role"], "customer");
+    let read = rig.get(&format!("{path}/entries"), &token).await;
+    assert_eq!(read.problem(), (404, "unknown_conversation"));
+    let history = format!("/v1/contacts/{}/conversations", reply["customer"].as_str().unwrap());
+    let history = rig.get(&history, &supervisor()).await.ok();
+    assert_eq!(
+        id(&history["conversations"][0]),
+        chat,
+        "exports and erasure use this list"
+    );
+}
+
+#[tokio::test]
+async fn continuing_by_email_does_not_verify_a_typed_address() {
+    let (rig, aiko, token) = (rig().await, agent("aiko"), customer("kai"));
+    let chat = chat(&rig, &token, json!({"email": HANA})).await;
+    let path = format!("/v1/conversations/{chat}");
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let accept = json!({"epoch": rig.offer(&chat, testing::AIKO)});
+    rig.post(&format!("{path}/offer/accept"), &aiko, accept).await.ok();
+    let by_email = json!({"account": "mailbox", "address": HANA});
+    rig.post(&format!("{path}/channel"), &aiko, by_email).await.ok();
+    assert_ne!(
+        id(&deliver(&rig, HANA, AUTHENTICATED, Some(&chat), "Who is this?").await),
+        chat
+    );
+}

@@ -269,7 +269,8 @@ impl InvitationSender {
         // A reopened conversation is surveyed after its next close instead.
         let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
         let is_a_reply = view.attributes.contains_key(SURVEY_INVITATION);
-        if !is_over || is_a_reply || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
+        let is_discarded = view.spam || view.merged_into.is_some();
+        if !is_over || is_a_reply || is_discarded || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
             return Ok(None);
         }
         let verdicts = feedback::of(state, tenant, conversation).await?;

@@ -11,9 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::transport::NodeId;
+use protocol::inbox::ViewerActivity;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, Reader};
-use routing::ids::{ConversationId, TenantId};
+use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -40,6 +41,8 @@ pub enum ConversationMessage {
     Listeners(NodeId, Listeners),
     /// A participant started (`true`) or stopped (`false`) typing.
     Typing(Reader, bool),
+    /// An agent has the conversation on screen.
+    Viewing(AgentId, ViewerActivity),
     /// A WebRTC signaling message from the given participant, to be relayed to the other browser.
     Signal(Reader, Arc<str>),
     /// The customer connected. The value is a counter of connects and disconnects, used to ignore the message if the
@@ -253,6 +256,11 @@ impl Actor for Conversation {
             ConversationMessage::Typing(who, typing) => {
                 let what = WirePushKind::Typing(self.conversation, who, typing);
                 let tenant = self.tenant;
+                let nodes = state.nodes.keys().copied();
+                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            ConversationMessage::Viewing(agent, activity) => {
+                let (tenant, what) = (self.tenant, WirePushKind::Viewing(self.conversation, agent, activity));
                 let nodes = state.nodes.keys().copied();
                 self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
             }

@@ -480,6 +480,13 @@ impl Actor for ShardSupervisor {
                     let _ = actor.post(ConversationMessage::Typing(frame.who, frame.typing));
                 }
             }
+            SupervisorMessage::Viewing(frame) => {
+                let at = (frame.tenant, frame.conversation);
+                if let Some(actor) = state.actors.as_ref().and_then(|c| c.conversations.get(&at)) {
+                    // Viewers repeat their activity.
+                    let _ = actor.post(ConversationMessage::Viewing(frame.agent, frame.activity));
+                }
+            }
             SupervisorMessage::Signal(frame) => {
                 let at = (frame.tenant, frame.conversation);
                 if let Some(actor) = state.actors.as_ref().and_then(|c| c.conversations.get(&at)) {

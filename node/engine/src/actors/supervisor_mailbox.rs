@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::mailbox::Mailbox;
 use super::queue_manager::QueueManagerMessage;
-use crate::rpc::{ListenCall, ListenReply, SignalFrame, TypingFrame};
+use crate::rpc::{ListenCall, ListenReply, SignalFrame, TypingFrame, ViewingFrame};
 use crate::store::applied_events::EventFeedUpdate;
 
 /// A message to a shard's supervisor.
@@ -28,6 +28,8 @@ pub enum SupervisorMessage {
     Typing(TypingFrame),
     /// A WebRTC signaling message to relay to the clients that subscribe to a conversation.
     Signal(SignalFrame),
+    /// A viewer's activity to relay to the staff who subscribe to a conversation.
+    Viewing(ViewingFrame),
     /// A side effect for a conversation's actor.
     Effect(TenantId, ConversationId, Effect),
     /// The restart delay of a conversation's failed actor has passed, so the actor can be restarted.

@@ -6,7 +6,8 @@ use protocol::attribute::origin::Verification;
 use protocol::attribute::{Attribute, AttributeOrNull};
 use routing::command::Value;
 use routing::event::{ConversationChange, Phase};
-use routing::ids::{AgentId, Channel, ConversationId, QueueId};
+use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES};
+use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -14,7 +15,7 @@ use utoipa::ToSchema;
 /// and one that was cleared is `null`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ConversationChanges {
-    /// The conversation's status.
+    /// The conversation's phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
     /// The conversation's queue.
@@ -49,6 +50,35 @@ pub struct ConversationChanges {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub callback: Option<Option<String>>,
+    /// The conversation's number. It is reported once, when the conversation starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
+    /// The conversation's status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<ConversationStatus>,
+    /// Whether the conversation is spam.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spam: Option<bool>,
+    /// The agent who owns the conversation, also while it is snoozed or resolved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<AgentId>)]
+    pub assignee: Option<Option<AgentId>>,
+    /// The name of the conversation's team.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub team: Option<Option<String>>,
+    /// The conversation that this one was merged into.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ConversationId>)]
+    pub merged_into: Option<Option<ConversationId>>,
+    /// The end of the snooze, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Millis>)]
+    pub snoozed_until_ms: Option<Option<Millis>>,
+    /// The custom fields that changed. A removed value is `null`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
+    pub fields: BTreeMap<String, Option<Attribute>>,
 }
 
 impl From<Vec<ConversationChange>> for ConversationChanges {
@@ -62,10 +92,24 @@ impl From<Vec<ConversationChange>> for ConversationChanges {
                 ConversationChange::Priority(priority) => patch.priority = Some(priority),
                 ConversationChange::CustomerPresent(present) => patch.customer_present = Some(present),
                 ConversationChange::Tags(tags) => patch.tags = Some(tags.into_iter().collect()),
-                ConversationChange::Attributes(attributes) => patch.attributes = public_values(attributes),
+                ConversationChange::Attributes(attributes) => {
+                    for (name, value) in public_values(attributes) {
+                        match name.strip_prefix(FIELD_ATTRIBUTES) {
+                            Some(field) => patch.fields.insert(field.to_owned(), value),
+                            None => patch.attributes.insert(name, value),
+                        };
+                    }
+                }
                 ConversationChange::Disposition(disposition) => patch.disposition = Some(disposition),
                 ConversationChange::Customer(customer) => patch.customer = Some(customer.0),
                 ConversationChange::Callback(callback) => patch.callback = Some(callback),
+                ConversationChange::Number(number) => patch.number = Some(number),
+                ConversationChange::Status(status) => patch.status = Some(status),
+                ConversationChange::Assignee(agent) => patch.assignee = Some(agent),
+                ConversationChange::Team(team) => patch.team = Some(team),
+                ConversationChange::Spam(spam) => patch.spam = Some(spam),
+                ConversationChange::MergedInto(target) => patch.merged_into = Some(target),
+                ConversationChange::SnoozedUntil(at_ms) => patch.snoozed_until_ms = Some(at_ms),
                 ConversationChange::Other => {}
             }
         }

@@ -89,6 +89,14 @@ pub enum EventPayload {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         merge: Option<ContactMergeChange>,
     },
+    /// A company was created or updated.
+    #[serde(rename = "company.changed")]
+    CompanyChanged {
+        /// The company's ID.
+        company: String,
+        /// An opaque key that identifies the company in `customer.erased`, which reports its deletion.
+        contact_key: String,
+    },
     /// A contact was erased. The event cannot name the customer's ID, which is erased too.
     #[serde(rename = "customer.erased")]
     CustomerErased {
@@ -114,12 +122,21 @@ pub enum EventPayload {
 }
 
 impl EventPayload {
+    /// Returns the type of the event for a new transcript entry of this `kind`.
+    pub fn entry_type(kind: &str) -> String {
+        match kind {
+            // `conversation.updated` is the event with the new values, and has different data.
+            "updated" => "conversation.update_recorded".to_owned(),
+            _ => format!("conversation.{kind}"),
+        }
+    }
+
     /// Returns the event's `type` and `data`. The type of a new transcript entry's event includes the entry's kind.
     pub fn to_parts(&self) -> (String, Value) {
         let mut parts = json!(self);
         let data = parts["data"].take();
         let kind = match (self, data["content"]["kind"].as_str()) {
-            (Self::Entry(_), Some(kind)) => format!("conversation.{kind}"),
+            (Self::Entry(_), Some(kind)) => Self::entry_type(kind),
             _ => parts["type"].as_str().unwrap_or_default().to_owned(),
         };
         (kind, data)

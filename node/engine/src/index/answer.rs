@@ -4,61 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::{clock, metrics};
-use search::{Filter, Page, SearchError, SearchIndex, Sort, SortKey, TextQuery};
+use search::{SearchIndex, Sort, SortKey};
 
 use super::indexer::Indexer;
+use super::paging::{index_query, is_incomplete, page_info, query_error};
 use super::pending::Coverage;
 use super::source::ReplicaSource;
 use super::tracker::Progress;
-use super::writer::TenantIndex;
 use super::{filter, hits};
 use crate::query::{
-    AnyOutput, AnyQuery, FoundContacts, FoundConversations, IndexReport, IndexStatus, PageInfo, Query, Search,
-    SearchContacts,
+    AnyOutput, AnyQuery, CountConversations, FoundContacts, IndexReport, IndexStatus, Query, Search, SearchContacts,
 };
-
-/// Converts an error of the engine into one for the client.
-fn query_error(state: &TenantIndex, error: &SearchError) -> EngineError {
-    if matches!(error, SearchError::InvalidCursor | SearchError::TooBroad) {
-        return EngineError::InvalidSearch(error.to_string());
-    }
-    if *error == SearchError::Missing {
-        state.must_reopen.store(true, Ordering::Relaxed);
-    }
-    tracing::debug!(%error, "a search failed");
-    metrics::index_error("query");
-    EngineError::SearchUnavailable
-}
-
-fn is_incomplete(state: &TenantIndex, lacks_data: impl Fn(&Progress) -> bool) -> bool {
-    let status = state.status.borrow();
-    status.progress.rebuild_percent.is_some() || lacks_data(&status.progress)
-}
-
-/// Describes a page of which `dropped` results turned out to be erased or hidden.
-fn page_info<T>(page: Page<T>, dropped: usize, incomplete: bool) -> PageInfo {
-    PageInfo {
-        next: page.next,
-        total: page.total.unwrap_or(0).saturating_sub(dropped as u64),
-        incomplete,
-    }
-}
-
-fn index_query(text: &str, filter: Filter, sort: Sort, (cursor, limit): (Option<String>, usize)) -> search::Query {
-    search::Query {
-        text: TextQuery::parse(text),
-        filter,
-        sort,
-        cursor,
-        limit: limit.clamp(1, PAGE_MAX),
-        count: true,
-    }
-}
 
 async fn count_documents(index: &dyn SearchIndex, tenant: TenantId) -> Option<(u64, u64)> {
     let all = search::Query {
@@ -89,6 +49,11 @@ impl Indexer {
             metrics::index_query("conversations", started.elapsed());
             return found.map(Search::wrap_output);
         }
+        if let Some(request) = CountConversations::from_any(query) {
+            let counts = self.counts(source, tenant, Arc::new(request.clone())).await;
+            metrics::index_query("counts", started.elapsed());
+            return counts.map(CountConversations::wrap_output);
+        }
         if let Some(request) = SearchContacts::from_any(query) {
             let found = self.contacts(source, tenant, request).await;
             metrics::index_query("contacts", started.elapsed());
@@ -103,63 +68,6 @@ impl Indexer {
         self.report(source, tenant).await.map(IndexStatus::wrap_output)
     }
 
-    async fn conversations(
-        &self,
-        source: &impl ReplicaSource,
-        tenant: TenantId,
-        request: Arc<Search>,
-    ) -> Result<FoundConversations, EngineError> {
-        let shared = Arc::clone(&request);
-        let prepared = source.read(tenant, move |replica| {
-            Ok((
-                replica.with_tenant(Tenant::feed)?.1,
-                filter::conversations(replica, &shared)?,
-            ))
-        });
-        let (feed, filter) = prepared.await?;
-        let paging = (request.cursor.clone(), request.limit);
-        let mut query = index_query(&request.text, filter, request.sort, paging);
-        let needs_text =
-            !query.text.is_empty() || request.sort.key == SortKey::Updated || request.criteria.updated.is_set();
-        let wanted = Coverage {
-            metadata: feed,
-            text: if needs_text { feed } else { 0 },
-            contacts: 0,
-        };
-        let (index, state) = self.wait_for(source, tenant, wanted).await?;
-        let lacks_data = |progress: &Progress| progress.lacks_conversations;
-        let was_incomplete = is_incomplete(&state, lacks_data);
-        loop {
-            let turn = self.queries.acquire().await;
-            let page = index.search_conversations(tenant, &query).await;
-            let page = page.map_err(|error| query_error(&state, &error))?;
-            // Loading may wait for the archive, which must not hold up other queries.
-            drop(turn);
-            let _turn = self.load_turn().await?;
-            let (ids, shared, text) = (page.items.clone(), Arc::clone(&request), query.text.clone());
-            let loaded = source.read(tenant, move |replica| {
-                let mut has_damage = false;
-                let loaded = hits::load(&ids, |id| match hits::conversation(replica, *id, &shared, &text) {
-                    // Unlike an outage, damage does not pass, so it must not hide the other results.
-                    Err(EngineError::ArchiveCorrupt(_)) => {
-                        has_damage = true;
-                        Ok(None)
-                    }
-                    hit => hit,
-                })?;
-                Ok((loaded, has_damage))
-            });
-            let ((found, used), has_damage) = loaded.await?;
-            if used == page.items.len() {
-                let incomplete = has_damage || was_incomplete || is_incomplete(&state, lacks_data);
-                let page = page_info(page, used - found.len(), incomplete);
-                return Ok(FoundConversations { found, page });
-            }
-            // The results are too large for one page, and only the index can make the cursor of a shorter one.
-            query.limit = used;
-        }
-    }
-
     async fn contacts(
         &self,
         source: &impl ReplicaSource,
@@ -172,6 +80,8 @@ impl Indexer {
         let mut query = index_query(&request.text, filter::contacts(request), Sort::default(), paging);
         if !query.text.is_empty() {
             query.sort.key = SortKey::Relevance;
+        } else if request.recent_first {
+            query.sort.key = SortKey::Updated;
         }
         let wanted = Coverage {
             contacts: feed,

@@ -3,21 +3,25 @@
 use std::collections::BTreeSet;
 
 use cluster::codec;
-use protocol::access::last_assignee;
-use routing::command::{ScheduleUntil, Value};
+use routing::command::Value;
+use routing::contacts::{COMPANY_ID, NAME};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
-use routing::ids::{AgentId, CustomerId};
+use routing::ids::{AgentId, CustomerId, Millis};
 use runtime::error::EngineError;
 use search::{Change, ContactDocument, ConversationDocument};
 use text::phone::written_forms;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::query::Replica;
+use super::properties;
 use crate::query::customers::Profile;
+use crate::query::{Replica, involved_agents};
+use crate::store::provided_details::provided_in;
 use crate::store::tables::ContactVisibility;
 
-/// The name of the document property that holds a conversation's disposition code.
-pub(super) const DISPOSITION: &str = "disposition";
+/// The field that marks the document of a company. A custom field's name cannot contain a control character.
+pub(super) const IS_COMPANY: &str = "\tcompany";
+/// The field that holds the email domains by which a contact belongs to a company.
+pub(super) const EMAIL_DOMAIN: &str = "\tdomain";
 /// The attributes and contact fields whose words rank higher.
 const TITLE_FIELDS: [&str; 2] = ["name", "subject"];
 /// How many of a contact's latest conversations decide in which queues it is listed.
@@ -35,7 +39,7 @@ pub(super) fn entry_text(entry: &Entry) -> Option<&str> {
     }
 }
 
-fn value_text(value: &Value) -> String {
+pub(super) fn value_text(value: &Value) -> String {
     match value {
         Value::Text(text) => text.clone(),
         Value::Number(number) => number.to_string(),
@@ -93,17 +97,17 @@ pub(super) fn field_texts(view: &ConversationView) -> Vec<(String, Vec<String>)>
     all
 }
 
-/// Returns the agents for whom [`protocol::access::Identity::is_party_to`] holds.
 fn involved(view: &ConversationView) -> Vec<AgentId> {
-    let mut agents: BTreeSet<AgentId> = view.features.mentioned.clone();
-    agents.extend(view.agent);
-    agents.extend(view.also_offered.iter().copied());
-    agents.extend(view.participants.iter().map(|(agent, _)| *agent));
-    agents.extend(view.invited.iter().map(|(agent, ..)| *agent));
-    if let Some(ScheduleUntil::AgentReturns { agent, .. }) = view.schedule.map(|schedule| schedule.until) {
-        agents.insert(agent);
+    BTreeSet::from_iter(involved_agents(view)).into_iter().collect()
+}
+
+/// Returns when the conversation was resolved. Wrap-up counts, so that it sorts with the latest resolved ones.
+pub(super) fn closed_at_ms(view: &ConversationView) -> Option<Millis> {
+    match view.phase {
+        Phase::Closed => Some(view.ended_at_ms.unwrap_or(view.since_ms)),
+        Phase::WrapUp => Some(view.ended_at_ms.unwrap_or(view.updated_at_ms)),
+        _ => None,
     }
-    agents.into_iter().collect()
 }
 
 /// Returns a hash of everything in a conversation's document that a query without text can depend on, except for the
@@ -111,7 +115,7 @@ fn involved(view: &ConversationView) -> Vec<AgentId> {
 pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
     let routed = (
         view.phase,
-        view.agent,
+        view.assignee,
         involved(view),
         view.queue,
         view.priority,
@@ -121,14 +125,18 @@ pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
         &view.customer,
         &view.features.tags,
         &*view.attributes,
-        &view.disposition,
+        properties::all(view),
     );
     xxh3_64(&codec::encode(&(routed, described)))
 }
 
 /// Returns a hash of what a conversation contributes to the document of its contact.
 pub(super) fn contact_hash(view: &ConversationView) -> u64 {
-    xxh3_64(&codec::encode(&(&view.customer, ContactVisibility::from(view))))
+    xxh3_64(&codec::encode(&(
+        &view.customer,
+        ContactVisibility::from(view),
+        provided_in(view),
+    )))
 }
 
 /// Returns a conversation's document. It reads the whole transcript.
@@ -137,26 +145,21 @@ pub(super) fn conversation(
     view: &ConversationView,
 ) -> Result<ConversationDocument, EngineError> {
     let mut document = ConversationDocument::new(view.conversation, view.channel.clone(), view.customer.clone());
-    let (mut last, mut updated_at_ms) = (None, view.since_ms.max(view.started_at_ms));
     replica.visit_transcript(view.conversation, |page| {
-        last = last_assignee(page).or(last);
-        updated_at_ms = updated_at_ms.max(page.last().map_or(0, |entry| entry.at_ms));
         document
             .text
             .extend(page.iter().filter_map(entry_text).map(str::to_owned));
     })?;
-    let is_closed = view.phase == Phase::Closed;
     document.status = view.phase;
-    document.assignee = view.agent.or(last.flatten().filter(|_| is_closed));
+    document.assignee = view.assignee;
     document.involved = involved(view);
     document.queue = view.queue;
     document.priority = view.priority;
     document.started_at_ms = view.started_at_ms;
-    document.updated_at_ms = updated_at_ms;
-    document.closed_at_ms = is_closed.then_some(view.ended_at_ms.unwrap_or(view.since_ms));
+    document.updated_at_ms = view.updated_at_ms;
+    document.closed_at_ms = closed_at_ms(view);
     document.tags = view.features.tags.iter().cloned().collect();
-    let disposition = view.disposition.iter();
-    document.properties = disposition.map(|code| (DISPOSITION.to_owned(), code.clone())).collect();
+    document.properties = properties::all(view);
     document.fields = add_fields(view.attributes.iter(), &mut document.title, &mut document.text);
     document.text.extend(view.features.tags.iter().cloned());
     document.text.push(view.customer.0.clone());
@@ -171,8 +174,27 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Ch
     let customers: Vec<CustomerId> = profile.others.iter().chain([&profile.customer]).cloned().collect();
     let mut document = ContactDocument::new(replica.contact_key(&profile.customer), profile.customer.clone());
     document.aliases.clone_from(&profile.others);
-    document.fields = add_fields(profile.fields.iter(), &mut document.title, &mut document.text);
-    document.text.extend(customers.iter().map(|id| id.0.clone()));
+    let fields = profile.fields.iter().filter(|(name, _)| *name != COMPANY_ID);
+    document.fields = add_fields(fields, &mut document.title, &mut document.text);
+    let domains = profile
+        .company_domains()
+        .into_iter()
+        .map(|(domain, _)| (EMAIL_DOMAIN, domain));
+    let links = domains
+        .chain(profile.text(COMPANY_ID).map(|id| (COMPANY_ID, id)))
+        .chain(profile.customer.is_company().then_some((IS_COMPANY, "")));
+    document
+        .fields
+        .extend(links.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    // The prefix of a generated ID would match every search for "co".
+    let ids = customers.iter().filter(|id| !id.is_company() && !id.is_staff_created());
+    document.text.extend(ids.map(|id| id.0.clone()));
+    for (name, detail) in &profile.provided {
+        match name.as_str() {
+            NAME => document.title.push(detail.value.clone()),
+            _ => add_value(&mut document.text, &detail.value),
+        }
+    }
     for (_, address) in profile.addresses.keys() {
         add_value(&mut document.text, address);
     }
@@ -184,8 +206,8 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Ch
         }
     }
     document.queues = queues.into_iter().collect();
-    document.involved = mentioned.into_iter().collect();
-    document.updated_at_ms = profile.changed_at_ms;
+    document.involved = mentioned.into_iter().chain(profile.created_by).collect();
+    document.updated_at_ms = profile.changed_at_ms.max(profile.last_conversation_at_ms.unwrap_or(0));
     let merged = profile.others.iter();
     let deletions = merged.map(|other| Change::DeleteContact(replica.contact_key(other)));
     Ok(deletions.chain([Change::Contact(document)]).collect())

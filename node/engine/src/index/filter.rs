@@ -2,13 +2,17 @@
 
 use policy::resources::{Team, id_of};
 use protocol::access::QueueScope;
+use routing::contacts::COMPANY_ID;
 use routing::event::Phase;
+use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::ids::CustomerId;
+use routing::limits::PRIORITY_MAX;
 use runtime::error::EngineError;
 use search::{Filter, TimeField};
 
-use super::documents::DISPOSITION;
-use crate::query::{self, AssigneeFilter, Replica, Search, SearchContacts, SearchScope};
+use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
+use super::properties::{DISPOSITION, MENTIONED, NUMBER, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is};
+use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
 fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> Filter {
     Filter::Or(values.into_iter().map(filter).collect())
@@ -29,27 +33,23 @@ fn field((name, value): &(String, String)) -> Filter {
 }
 
 /// Returns the filter for the conversations in a scope.
-fn readable(scope: &SearchScope) -> Filter {
-    let closed = || Filter::Status(Phase::Closed);
+pub(super) fn readable(scope: &SearchScope) -> Filter {
     let served = any(scope.customers.iter().cloned(), Filter::Customer);
     let mut reasons = vec![
-        Filter::And(vec![closed(), served, in_queues(&scope.queues)]),
+        Filter::And(vec![served, Filter::Status(Phase::Closed), in_queues(&scope.queues)]),
         Filter::And(vec![
-            any([Phase::Waiting, Phase::Scheduled], Filter::Status),
+            is(VISIBLE_TO_QUEUE, true),
             any(scope.own_queues.iter().copied(), Filter::Queue),
         ]),
     ];
-    if let Some(agent) = scope.agent {
-        reasons.push(Filter::Involved(agent));
-        reasons.push(Filter::And(vec![closed(), Filter::Assignee(agent)]));
-    }
+    reasons.extend(scope.agent.map(Filter::Involved));
     if scope.reads_queues {
         reasons.push(in_queues(&scope.queues));
     }
     Filter::Or(reasons)
 }
 
-/// Returns the filter for the conversations in a team's queues or assigned to its members.
+/// Returns the filter for a team's conversations. One without a team belongs to the teams of its queue and assignee.
 fn of_team(replica: &Replica<'_>, name: &str) -> Result<Filter, EngineError> {
     let stored = replica.query(query::Resource {
         id: id_of::<Team>(name),
@@ -65,12 +65,15 @@ fn of_team(replica: &Replica<'_>, name: &str) -> Result<Filter, EngineError> {
         members.map(|member| Filter::Assignee(member.agent)).collect()
     })?;
     reasons.extend(team.queues.into_iter().flatten().map(Filter::Queue));
-    Ok(Filter::Or(reasons))
+    Ok(Filter::Or(vec![
+        is(TEAM, name),
+        Filter::And(vec![is(TEAM, ""), Filter::Or(reasons)]),
+    ]))
 }
 
 /// Returns the filter for a contact's conversations. Merges are resolved here, so they change no conversation's
 /// document.
-fn of_contact(replica: &Replica<'_>, customer: &CustomerId) -> Result<Filter, EngineError> {
+pub(super) fn of_contact(replica: &Replica<'_>, customer: &CustomerId) -> Result<Filter, EngineError> {
     let mut ids = vec![customer.clone()];
     if let Some(profile) = replica.query(query::Contact(customer.clone()))? {
         ids.push(profile.customer);
@@ -79,10 +82,12 @@ fn of_contact(replica: &Replica<'_>, customer: &CustomerId) -> Result<Filter, En
     Ok(any(ids, Filter::Customer))
 }
 
-/// Returns the filter of a conversation search, including the caller's permissions.
-pub(super) fn conversations(replica: &Replica<'_>, request: &Search) -> Result<Filter, EngineError> {
-    let criteria = &request.criteria;
-    let mut all: Vec<Filter> = request.scope.iter().map(readable).collect();
+/// Returns the filter of a conversation search, without the caller's permissions.
+pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) -> Result<Filter, EngineError> {
+    let mut all = Vec::from_iter(criteria.number.map(|number| is(NUMBER, number)));
+    if !criteria.statuses.is_empty() {
+        all.push(any(&criteria.statuses, |status| is(STATUS, status.as_str())));
+    }
     if !criteria.phases.is_empty() {
         all.push(any(criteria.phases.iter().copied(), Filter::Status));
     }
@@ -93,11 +98,20 @@ pub(super) fn conversations(replica: &Replica<'_>, request: &Search) -> Result<F
     all.extend(criteria.queue.map(Filter::Queue));
     all.extend(criteria.channel.clone().map(Filter::Channel));
     all.extend(criteria.tags.iter().cloned().map(Filter::Tag));
-    all.extend(criteria.fields.iter().map(field));
-    all.extend(criteria.disposition.clone().map(|value| Filter::Property {
-        name: DISPOSITION.to_owned(),
-        value,
-    }));
+    for (name, value) in &criteria.fields {
+        all.push(any([name.clone(), format!("{FIELD_ATTRIBUTES}{name}")], |name| {
+            field(&(name, value.clone()))
+        }));
+    }
+    all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));
+    all.extend(criteria.mentioned.map(|agent| is(MENTIONED, agent)));
+    all.extend(criteria.spam.map(|spam| is(SPAM, spam)));
+    all.extend(
+        criteria
+            .priority_min
+            .map(|min| any(min..=PRIORITY_MAX, Filter::Priority)),
+    );
+    all.extend(criteria.customers.clone().map(|ids| any(ids, Filter::Customer)));
     if let Some(team) = &criteria.team {
         all.push(of_team(replica, team)?);
     }
@@ -128,5 +142,15 @@ pub(super) fn contacts(request: &SearchContacts) -> Filter {
             any(scope.agent, Filter::Involved),
         ])
     });
-    Filter::And(visible.chain(request.fields.iter().map(field)).collect())
+    let has = |name: &str, value: &str| field(&(name.to_owned(), value.to_owned()));
+    let selected = match &request.selection {
+        ContactSelection::Contacts => Filter::Not(Box::new(has(IS_COMPANY, ""))),
+        ContactSelection::Companies => has(IS_COMPANY, ""),
+        ContactSelection::Members { company, domains } => Filter::Or(vec![
+            has(COMPANY_ID, &company.0),
+            any(domains, |domain| has(EMAIL_DOMAIN, domain)),
+        ]),
+    };
+    let fields = request.fields.iter().map(field);
+    Filter::And(visible.chain(fields).chain([selected]).collect())
 }

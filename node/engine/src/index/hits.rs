@@ -3,9 +3,8 @@
 
 use std::cmp::Reverse;
 
-use protocol::access::last_assignee;
 use protocol::limits::SEARCH_EXCERPTS_MAX;
-use routing::event::{ConversationView, Entry, EntryKind, Phase};
+use routing::event::{ConversationView, Entry, EntryKind};
 use routing::ids::{ConversationId, CustomerId};
 use runtime::Pacer;
 use runtime::error::EngineError;
@@ -97,31 +96,31 @@ pub(super) fn conversation(
     let Some(view) = replica.conversation(id)? else {
         return Ok(None);
     };
-    // An agent may also read a closed conversation whose last assignee they were, which only its transcript shows.
-    let required_assignee = match request.scope.as_ref().filter(|scope| !scope.includes(&view)) {
-        Some(scope) if scope.agent.is_none() || view.phase != Phase::Closed => return Ok(None),
-        Some(scope) => scope.agent,
-        None => None,
-    };
-    let (mut last, mut best) = (None, Vec::<(usize, Excerpt)>::new());
-    if request.excerpts || required_assignee.is_some() {
-        replica.visit_transcript(id, |page| {
-            last = last_assignee(page).or(last);
-            if request.excerpts {
-                best.extend(page.iter().filter_map(|entry| entry_excerpt(query, entry)));
-                best.sort_by_key(|(clauses, excerpt)| Reverse((*clauses, excerpt.seq)));
-                best.truncate(SEARCH_EXCERPTS_MAX);
-            }
-        })?;
-    }
-    if required_assignee.is_some() && required_assignee != view.agent.or(last.flatten()) {
+    if request.scope.as_ref().is_some_and(|scope| !scope.includes(&view)) {
         return Ok(None);
+    }
+    let mut best = Vec::<(usize, Excerpt)>::new();
+    if request.excerpts {
+        replica.visit_transcript(id, |page| {
+            best.extend(page.iter().filter_map(|entry| entry_excerpt(query, entry)));
+            best.sort_by_key(|(clauses, excerpt)| Reverse((*clauses, excerpt.seq)));
+            best.truncate(SEARCH_EXCERPTS_MAX);
+        })?;
     }
     let mut excerpts: Vec<Excerpt> = best.into_iter().map(|(_, excerpt)| excerpt).collect();
     if request.excerpts && !query.is_empty() {
         excerpts.extend(field_excerpts(query, &view));
     }
-    Ok(Some(SearchHit { view, excerpts }))
+    let summary = request
+        .reader
+        .map(|reader| replica.summary(&view, reader))
+        .transpose()?
+        .unwrap_or_default();
+    Ok(Some(SearchHit {
+        view,
+        excerpts,
+        summary,
+    }))
 }
 
 pub(super) fn contact(

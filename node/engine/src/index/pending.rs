@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
-use routing::ids::{ConversationId, CustomerId, Millis, Seq};
+use routing::ids::{ConversationId, CustomerId, Seq};
 
 /// The longest that a change is deferred. The durable position stays behind it, and must stay within the feed.
 const DEFERRAL_MAX: Duration = Duration::from_secs(3_600);
@@ -52,8 +52,6 @@ pub(super) enum Difference {
 pub(super) struct DirtyConversation {
     /// The number of the first feed event that is not indexed.
     pub first: u64,
-    /// The time of the latest event.
-    pub at_ms: Millis,
     pub difference: Difference,
     /// Whether there were events since `difference` was determined.
     pub is_unchecked: bool,
@@ -113,15 +111,9 @@ impl Pending {
     }
 
     /// Records that feed event `number` changed a conversation.
-    pub(super) fn add_conversation(
-        &mut self,
-        id: ConversationId,
-        (number, at_ms): (u64, Millis),
-        now: Instant,
-    ) -> &mut DirtyConversation {
+    pub(super) fn add_conversation(&mut self, id: ConversationId, number: u64, now: Instant) -> &mut DirtyConversation {
         let dirty = self.conversations.entry(id).or_insert(DirtyConversation {
             first: number,
-            at_ms,
             difference: Difference::Text,
             is_unchecked: true,
             erases: false,
@@ -130,7 +122,7 @@ impl Pending {
             first_seen: now,
             last_seen: now,
         });
-        (dirty.at_ms, dirty.last_seen) = (at_ms, now);
+        dirty.last_seen = now;
         (dirty.is_unchecked, dirty.retry_at) = (true, None);
         dirty
     }
@@ -215,7 +207,7 @@ mod tests {
         for second in 0..=60 {
             pending.read = 11 + second;
             let now = start + Duration::from_secs(second);
-            pending.add_conversation(BUSY, (11 + second, 0), now).entries = entries;
+            pending.add_conversation(BUSY, 11 + second, now).entries = entries;
         }
         pending
     }

@@ -246,7 +246,7 @@ impl Tracker {
                 }
                 self.pending.read = event.number;
                 if let Some(id) = event.item.conversation() {
-                    let dirty = self.pending.add_conversation(id, (event.number, event.at_ms), now);
+                    let dirty = self.pending.add_conversation(id, event.number, now);
                     dirty.erases |= matches!(event.item, FeedItem::Erased { .. } | FeedItem::Redacted { .. });
                 }
                 if let FeedItem::CustomerErased { number } = event.item {
@@ -315,12 +315,10 @@ impl Tracker {
         };
         batch.erases |= dirty.erases;
         let before = self.indexed.remove(&id);
-        let Some((view, mut document)) = view.zip(document) else {
+        let Some((view, document)) = view.zip(document) else {
             batch.push(Change::DeleteConversation(id));
             return Ok(());
         };
-        // Some changes, such as those of tags, leave no time in the conversation itself.
-        document.updated_at_ms = document.updated_at_ms.max(dirty.at_ms);
         batch.push(Change::Conversation(document));
         let (metadata, contact) = (documents::metadata_hash(&view), documents::contact_hash(&view));
         if view.phase != Phase::Closed {

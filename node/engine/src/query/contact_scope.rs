@@ -28,7 +28,8 @@ impl Replica<'_> {
 
 /// Returns whether the contact has a conversation that involves the caller or was in one of the scope's queues.
 fn is_visible(replica: &Replica<'_>, scope: &SearchScope, contact: &Profile) -> Result<bool, EngineError> {
-    if scope.customers.contains(&contact.customer) {
+    let is_creator = scope.agent.is_some() && scope.agent == contact.created_by;
+    if is_creator || scope.customers.contains(&contact.customer) {
         return Ok(true);
     }
     let reveals = |id: ConversationId, visibility: ContactVisibility| {

@@ -8,18 +8,35 @@ use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use protocol::limits::PAGE_MAX;
-use routing::command::Value;
-use routing::contacts::{ContactUpdate, ContactUpdateRecord};
-use routing::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
+use routing::command::{Principal, Value};
+use routing::contacts::{COMPANY_ID, ContactUpdate, ContactUpdateRecord, NAME};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, TenantId};
 use routing::keys::CustomerNumber;
 use routing::verification::VerificationSource;
 use runtime::limits::MERGED_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::query::{Paged, page_read};
+use crate::store::provided_details::ProvidedDetail;
 use crate::store::tables::{
-    ADDRESSES, CUSTOMERS, Decryptor, address_key, customer_key, customer_number, fact_key, visit_key,
+    ADDRESSES, CUSTOMERS, Decryptor, address_key, customer_key, customer_number, detail_key, fact_key, visit_key,
 };
+
+/// The channel under which a company's domains are stored as addresses, so that a domain leads to its company.
+pub const COMPANY_DOMAIN: &str = "company_domain";
+/// The channel under which a company's lowercase name is stored as an address.
+pub const COMPANY_NAME: &str = "company_name";
+
+/// The company to which a contact belongs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Membership {
+    /// The company's ID.
+    pub id: CustomerId,
+    /// The company's name.
+    pub name: String,
+    /// The source of the field or email address that links the contact to the company.
+    pub source: VerificationSource,
+}
 
 /// A contact's profile, combined from all customer IDs that were merged into it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,9 +53,61 @@ pub struct Profile {
     pub addresses: BTreeMap<(Channel, String), VerificationSource>,
     /// The time of the last update in Unix milliseconds, or 0 if the contact was never updated.
     pub changed_at_ms: Millis,
+    /// The details that the customer provided in conversations, by name. A verified value wins over an unverified one.
+    pub provided: BTreeMap<String, ProvidedDetail>,
+    /// The company in the field `company_id` or, without that field, the one that has the domain of an email address.
+    pub company: Option<Membership>,
+    /// When the latest conversation started, in Unix milliseconds.
+    pub last_conversation_at_ms: Option<Millis>,
+    /// The agent who created the contact by hand, and therefore sees it. `None` while it is merged with another one.
+    pub created_by: Option<AgentId>,
+    /// The IDs that were merged directly into the primary ID.
+    pub merges: Vec<MergedRecord>,
 }
 
 impl Profile {
+    /// Returns the primary ID and the merged IDs.
+    pub fn ids(&self) -> impl Iterator<Item = &CustomerId> {
+        std::iter::once(&self.customer).chain(&self.others)
+    }
+
+    /// Returns the value of a text field.
+    pub fn text(&self, field: &str) -> Option<&str> {
+        text(&self.fields, field)
+    }
+
+    /// Returns the name to show to staff: the field `name`, or else the name that the customer provided.
+    pub fn name(&self) -> Option<&str> {
+        let provided = || self.provided.get(NAME).map(|detail| detail.value.as_str());
+        self.text(NAME).filter(|name| !name.is_empty()).or_else(provided)
+    }
+
+    /// Returns the addresses on one channel.
+    pub fn addresses_on<'a>(&'a self, channel: &'a str) -> impl Iterator<Item = &'a str> {
+        let all = self.addresses.keys().filter(move |(of, _)| of.0 == channel);
+        all.map(|(_, address)| address.as_str())
+    }
+
+    /// Returns the email domains that decide the contact's company. Addresses that any agent can add do not count,
+    /// because membership reveals a company to the agent.
+    pub(crate) fn company_domains(&self) -> Vec<(&str, VerificationSource)> {
+        if self.fields.contains_key(COMPANY_ID) {
+            return Vec::new();
+        }
+        let addresses = self
+            .reply_addresses()
+            .filter(|(_, source)| **source != VerificationSource::Customer);
+        let signed = self
+            .provided
+            .get("email")
+            .filter(|email| email.source == VerificationSource::Token);
+        addresses
+            .map(|((_, address), source)| (address, *source))
+            .chain(signed.map(|email| (&email.value, email.source)))
+            .filter_map(|(address, source)| Some((address.rsplit_once('@')?.1, source)))
+            .collect()
+    }
+
     /// Returns the addresses at which to write to the contact. A `Reply-To` address replaces an unverified `From`.
     pub fn reply_addresses(&self) -> impl Iterator<Item = (&(Channel, String), &VerificationSource)> {
         let has_reply_to = self
@@ -50,6 +119,24 @@ impl Profile {
     }
 }
 
+/// A customer ID that was merged into a contact, described by its own data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MergedRecord {
+    /// The merged ID.
+    pub customer: CustomerId,
+    /// Its name.
+    pub name: Option<String>,
+    /// One of its addresses.
+    pub address: Option<String>,
+}
+
+fn text<'a>(fields: &'a BTreeMap<String, Value>, name: &str) -> Option<&'a str> {
+    match fields.get(name) {
+        Some(Value::Text(text)) => Some(text),
+        _ => None,
+    }
+}
+
 impl Paged for Profile {
     fn text_bytes(&self) -> usize {
         let fields = self.fields.iter().map(|(name, value)| match value {
@@ -57,7 +144,13 @@ impl Paged for Profile {
             _ => name.len(),
         });
         let addresses = self.addresses.keys().map(|(_, address)| address.len());
-        fields.chain(addresses).sum()
+        let provided = self.provided.values().map(|detail| detail.value.len());
+        let merges = self.merges.iter().flat_map(|one| one.name.iter().chain(&one.address));
+        fields
+            .chain(addresses)
+            .chain(provided)
+            .chain(merges.map(String::len))
+            .sum()
     }
 }
 
@@ -69,11 +162,15 @@ struct ContactFacts {
     addresses: BTreeMap<(Channel, String), VerificationSource>,
     others: BTreeSet<CustomerId>,
     part_of: Option<CustomerId>,
+    created_by: Option<AgentId>,
     changed_at_ms: Millis,
 }
 
 impl ContactFacts {
     fn add(&mut self, of: &CustomerId, fact: ContactUpdateRecord) {
+        if let (0, Principal::Agent(agent)) = (self.changed_at_ms, &fact.by) {
+            self.created_by = of.is_staff_created().then_some(*agent);
+        }
         self.changed_at_ms = fact.at_ms;
         match fact.update {
             ContactUpdate::Fields(fields) => {
@@ -181,6 +278,10 @@ impl CustomerRows<'_> {
 
     /// Returns the customer ID that a row of the customers table belongs to.
     fn owner(&self, number: CustomerNumber, key: &[u8], row: &[u8]) -> io::Result<Option<CustomerId>> {
+        if key >= &detail_key(self.tenant, number, "", false)[..] {
+            let detail: Option<ProvidedDetail> = self.decryptor.open(row)?;
+            return Ok(detail.map(|detail| detail.customer));
+        }
         if key >= &visit_key(self.tenant, number, ConversationId(u128::MAX))[..] {
             return self.decryptor.open(row);
         }
@@ -196,6 +297,37 @@ impl CustomerRows<'_> {
         let mut told = ContactFacts::default();
         self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| told.add(customer, fact))?;
         Ok(told)
+    }
+
+    /// Returns the details that were provided under one customer ID.
+    fn provided(&self, customer: &CustomerId) -> io::Result<BTreeMap<String, ProvidedDetail>> {
+        let number = self.number(customer);
+        let from = detail_key(self.tenant, number, "", false);
+        let until = prefix_end(customer_key(self.tenant, number));
+        let mut details = BTreeMap::new();
+        // Verified values sort last.
+        for (_, row) in self.rows.scan(self.shard, CUSTOMERS, &from, &until, PAGE_MAX)? {
+            let detail: Option<ProvidedDetail> = self.decryptor.open(&row)?;
+            details.extend(detail.map(|detail| (detail.name.clone(), detail)));
+        }
+        Ok(details)
+    }
+
+    fn membership(&self, profile: &Profile) -> io::Result<Option<Membership>> {
+        let chosen = profile.text(COMPANY_ID).map(|id| CustomerId(id.to_owned()));
+        let mut candidates: Vec<_> = chosen
+            .zip(profile.field_sources.get(COMPANY_ID).copied())
+            .into_iter()
+            .collect();
+        for (domain, source) in profile.company_domains() {
+            let owners = self.owners(&Channel(COMPANY_DOMAIN.to_owned()), domain)?;
+            candidates.extend(owners.into_iter().map(|id| (id, source)));
+        }
+        let Some((id, source)) = candidates.into_iter().find(|(id, _)| id.is_company()) else {
+            return Ok(None);
+        };
+        let name = text(&self.facts(&id)?.fields, NAME).map(str::to_owned);
+        Ok(name.map(|name| Membership { id, name, source }))
     }
 
     /// Returns whether a customer ID has ever been part of a merge. This is cheaper than building its profile.
@@ -226,7 +358,8 @@ impl CustomerRows<'_> {
             told = self.facts(&next)?;
             main = next;
         }
-        if told.changed_at_ms == 0 && self.started_by(&main)?.is_none() {
+        let (provided, mut latest) = (self.provided(&main)?, self.started_by(&main)?);
+        if told.changed_at_ms == 0 && latest.is_none() && provided.is_empty() {
             return Ok(None);
         }
         let mut profile = Profile {
@@ -236,14 +369,33 @@ impl CustomerRows<'_> {
             field_sources: told.field_sources,
             addresses: told.addresses,
             changed_at_ms: told.changed_at_ms,
+            provided,
+            company: None,
+            last_conversation_at_ms: None,
+            created_by: told.created_by.filter(|_| told.others.is_empty()),
+            merges: Vec::new(),
         };
-        let mut rest: VecDeque<_> = told.others.into_iter().collect();
+        let direct = told.others;
+        let mut rest: VecDeque<_> = direct.iter().cloned().collect();
         seen = BTreeSet::from([main]);
         while let Some(other) = rest.pop_front().filter(|_| seen.len() < MERGED_MAX) {
             if !seen.insert(other.clone()) {
                 continue;
             }
-            let told = self.facts(&other)?;
+            let (told, provided) = (self.facts(&other)?, self.provided(&other)?);
+            latest = latest.max(self.started_by(&other)?);
+            if direct.contains(&other) {
+                let detail = |name: &str| provided.get(name).map(|detail| detail.value.clone());
+                let address = told.addresses.keys().next().map(|(_, address)| address.clone());
+                profile.merges.push(MergedRecord {
+                    customer: other.clone(),
+                    name: text(&told.fields, NAME).map(str::to_owned).or_else(|| detail(NAME)),
+                    address: address.or_else(|| detail("email")),
+                });
+            }
+            for (name, detail) in provided {
+                profile.provided.entry(name).or_insert(detail);
+            }
             for (name, value) in told.fields {
                 profile.fields.entry(name).or_insert(value);
             }
@@ -257,6 +409,16 @@ impl CustomerRows<'_> {
             rest.extend(told.others);
             profile.others.push(other);
         }
+        let is_address = |value: &str| {
+            profile
+                .addresses
+                .keys()
+                .any(|(_, address)| address.eq_ignore_ascii_case(value))
+        };
+        profile.provided.retain(|_, detail| !is_address(&detail.value));
+        profile.company = self.membership(&profile)?;
+        // A conversation's ID starts with its time.
+        profile.last_conversation_at_ms = latest.map(|id| (id.0 >> 80) as Millis);
         Ok(Some(profile))
     }
 
@@ -319,6 +481,7 @@ impl CustomerRows<'_> {
             all.extend(self.visits(customer, before, limit)?);
         }
         all.sort_unstable_by(|a, b| b.cmp(a));
+        all.dedup();
         all.truncate(limit);
         Ok(all)
     }
@@ -357,16 +520,21 @@ impl CustomerRows<'_> {
         page_read(std::iter::from_fn(|| next().transpose()), limit)
     }
 
-    /// Returns the contacts that currently have this address.
-    pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
+    /// Returns the customer IDs that currently have this address.
+    fn owners(&self, channel: &Channel, address: &str) -> io::Result<BTreeSet<CustomerId>> {
         let key = |index| address_key(self.tenant, self.decryptor.keys(), channel, address, index, 0);
         let mut whose = BTreeSet::new();
         self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.update {
             ContactUpdate::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
             _ => _ = whose.remove(&fact.customer),
         })?;
+        Ok(whose)
+    }
+
+    /// Returns the contacts that currently have this address.
+    pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
         let mut found: Vec<Profile> = Vec::new();
-        for customer in whose {
+        for customer in self.owners(channel, address)? {
             let profile = self.profile(&customer)?;
             found.extend(profile.filter(|new| found.iter().all(|known| known.customer != new.customer)));
         }

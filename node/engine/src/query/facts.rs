@@ -163,6 +163,7 @@ fn without_text(mut entry: Entry) -> Option<(Entry, u64)> {
         | EntryKind::Moved { .. }
         | EntryKind::Paused
         | EntryKind::Resumed
+        | EntryKind::Updated { .. }
         | EntryKind::Closed { .. } => 0,
         _ => return None,
     };

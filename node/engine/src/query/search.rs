@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 pub use search::{Direction, Sort, SortKey};
 
 use protocol::access::QueueScope;
+use routing::command::ScheduleUntil;
 use routing::event::{ConversationView, Phase};
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
 use search::TextQuery;
 use serde::{Deserialize, Serialize};
 
-use super::customers::Profile;
+use super::customers::{COMPANY_DOMAIN, Profile};
 use super::page::Paged;
+use super::summary::{ListReader, RowSummary};
 
 /// Returns whether `text` contains at least one word to search for.
 pub fn has_search_terms(text: &str) -> bool {
@@ -35,16 +38,66 @@ pub struct Search {
     pub limit: usize,
     /// Whether to return excerpts. If `text` is blank, the excerpt is the comment of the customer's rating.
     pub excerpts: bool,
+    /// Whether [`PageInfo::total`] is needed. Counting takes time in proportion to the number of matches.
+    pub count: bool,
+    /// The reader for whom to fill in [`SearchHit::summary`], or `None` to leave it empty.
+    pub reader: Option<ListReader>,
+}
+
+/// Returns the number of unresolved conversations that match each search. A count is `None` if the search matches only
+/// resolved conversations, is invalid, or needs the index while that is unavailable or slow.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CountConversations {
+    /// The text and the conditions of each search.
+    pub searches: Vec<(String, SearchCriteria)>,
+    /// The conversations that the caller may read, or `None` for all.
+    pub scope: Option<SearchScope>,
+    /// Whether text also matches contacts' fields.
+    pub reads_contacts: bool,
+}
+
+/// Returns the agents for whom [`protocol::access::Identity::is_party_to`] holds. An agent can occur several times.
+pub(crate) fn involved_agents(view: &ConversationView) -> impl Iterator<Item = AgentId> {
+    let awaited = match view.schedule.map(|schedule| schedule.until) {
+        Some(ScheduleUntil::AgentReturns { agent, .. }) => Some(agent),
+        _ => None,
+    };
+    [view.agent, view.assignee, awaited]
+        .into_iter()
+        .flatten()
+        .chain(view.features.mentioned.iter().copied())
+        .chain(view.also_offered.iter().copied())
+        .chain(view.participants.iter().map(|(agent, _)| *agent))
+        .chain(view.invited.iter().map(|(agent, ..)| *agent))
+}
+
+/// Returns whether the members of a conversation's queue may read it without being involved.
+pub(crate) fn is_visible_to_queue(view: &ConversationView) -> bool {
+    matches!(view.phase, Phase::Waiting | Phase::Scheduled) || view.is_open_to_triage()
 }
 
 /// The conditions of a [`Search`], all of which must hold. The default matches every conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchCriteria {
+    /// The acceptable statuses. An empty list accepts all.
+    pub statuses: Vec<ConversationStatus>,
+    /// The conversation's number.
+    pub number: Option<u64>,
+    /// An agent who currently has any role in the conversation. It cannot be combined with text.
+    pub agent: Option<AgentId>,
+    /// An agent who was mentioned.
+    pub mentioned: Option<AgentId>,
+    /// Whether the conversation is marked as spam.
+    pub spam: Option<bool>,
+    /// The lowest acceptable priority.
+    pub priority_min: Option<u8>,
+    /// The acceptable customer IDs, such as those of a company's contacts.
+    pub customers: Option<Vec<CustomerId>>,
     /// The acceptable phases. An empty list accepts all.
     pub phases: Vec<Phase>,
     /// The assignee. For a closed conversation, this is the last one.
     pub assignee: Option<AssigneeFilter>,
-    /// The name of a team. It matches the conversations in its queues and those assigned to its members.
+    /// The name of a team. A conversation without a team matches through its queue or assignee.
     pub team: Option<String>,
     /// The current or last queue.
     pub queue: Option<QueueId>,
@@ -52,7 +105,7 @@ pub struct SearchCriteria {
     pub channel: Option<Channel>,
     /// The tags that a conversation must all have.
     pub tags: Vec<String>,
-    /// The attributes that a conversation must all have, as (name, value).
+    /// The attributes or custom fields that a conversation must all have, as (name, value).
     pub fields: Vec<(String, String)>,
     /// The disposition code.
     pub disposition: Option<String>,
@@ -66,12 +119,20 @@ pub struct SearchCriteria {
     pub closed: TimeBounds,
 }
 
+impl SearchCriteria {
+    /// Returns whether no closed conversation can match, so that all matches are in memory.
+    pub fn excludes_closed(&self) -> bool {
+        let by_status = !self.statuses.is_empty() && !self.statuses.contains(&ConversationStatus::Resolved);
+        by_status || self.agent.is_some() || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
+    }
+}
+
 /// A condition on a conversation's assignee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AssigneeFilter {
     /// The conversation has no assignee.
     Nobody,
-    /// The conversation is offered or assigned to this agent.
+    /// The conversation is assigned to this agent.
     Agent(AgentId),
 }
 
@@ -116,18 +177,12 @@ impl SearchScope {
         view.phase == Phase::Closed && self.customers.contains(&view.customer) && self.queues.covers(view.queue)
     }
 
-    /// Returns whether the agent is involved in the conversation now, or was mentioned in it.
-    fn is_involved(&self, view: &ConversationView) -> bool {
-        self.conversations.contains(&view.conversation)
-            || self.agent.is_some_and(|agent| view.features.mentioned.contains(&agent))
-    }
-
-    /// Returns whether the conversation is in scope, regardless of who its last assignee was.
+    /// Returns whether the conversation is in scope.
     pub(crate) fn includes(&self, view: &ConversationView) -> bool {
-        let can_be_taken = matches!(view.phase, Phase::Waiting | Phase::Scheduled)
-            && view.queue.is_some_and(|queue| self.own_queues.contains(&queue));
+        let can_be_taken =
+            is_visible_to_queue(view) && view.queue.is_some_and(|queue| self.own_queues.contains(&queue));
         can_be_taken
-            || self.is_involved(view)
+            || involved_agents(view).any(|agent| Some(agent) == self.agent)
             || self.has_history(view)
             || (self.reads_queues && self.queues.covers(view.queue))
     }
@@ -170,6 +225,8 @@ pub struct SearchHit {
     /// Excerpts from the matching transcript entries, and then from the matching fields. In each group, those that
     /// contain more of the search terms come first.
     pub excerpts: Vec<Excerpt>,
+    /// The details that a list shows with the conversation.
+    pub summary: RowSummary,
 }
 
 impl Paged for SearchHit {
@@ -193,9 +250,40 @@ pub struct Excerpt {
     pub highlights: Vec<(usize, usize)>,
 }
 
+/// The records that a [`SearchContacts`] looks through.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub enum ContactSelection {
+    /// All contacts.
+    #[default]
+    Contacts,
+    /// All companies.
+    Companies,
+    /// The contacts of one company.
+    Members {
+        /// The company's ID.
+        company: CustomerId,
+        /// The company's email domains.
+        domains: Vec<String>,
+    },
+}
+
+impl ContactSelection {
+    /// Selects the contacts of `company`.
+    pub fn members_of(company: &Profile) -> Self {
+        Self::Members {
+            company: company.customer.clone(),
+            domains: company.addresses_on(COMPANY_DOMAIN).map(str::to_owned).collect(),
+        }
+    }
+}
+
 /// Returns a page of contacts: the best matches first, or all in an arbitrary but stable order if `text` is blank.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SearchContacts {
+    /// The records to look through.
+    pub selection: ContactSelection,
+    /// Whether to sort by the latest update or conversation if `text` is blank.
+    pub recent_first: bool,
     /// The words and phrases that must all occur in a contact's IDs, addresses or fields.
     pub text: String,
     /// The custom fields that a contact must all have, as (name, value).

@@ -10,6 +10,7 @@ use routing::channels::ChannelAddress;
 use routing::ids::{Channel, CustomerId, TenantId};
 use runtime::problem::Problem;
 use serde::Deserialize;
+use text::phone::{self, Country};
 use utoipa::ToSchema;
 
 use super::AppState;
@@ -22,6 +23,36 @@ pub fn normalize_email(address: String) -> String {
     match address.contains('@') {
         true => address.trim().to_lowercase(),
         false => address,
+    }
+}
+
+/// Converts phone numbers that belong to no channel account, such as imported ones.
+pub struct PhoneNumbers(Option<Country>);
+
+impl PhoneNumbers {
+    /// The length of the longest E.164 number, with its plus sign.
+    const MAX_BYTES: usize = 16;
+
+    /// Creates a converter. Without a `country`, such as `JP`, it accepts only numbers that start with `+`.
+    ///
+    /// # Errors
+    /// Returns `invalid_value` (422) if the country is unknown.
+    pub fn new(country: Option<&str>) -> Result<Self, Problem> {
+        let country = country.map(str::parse::<Country>).transpose();
+        country
+            .map(Self)
+            .map_err(|error| Problem::unprocessable("invalid_value", error.to_string()))
+    }
+
+    /// Returns a number in E.164 format, or `None` if the input is not a phone number.
+    pub fn to_e164(&self, input: &str) -> Option<String> {
+        // The country has no effect on an international number.
+        let any = || {
+            "US".parse()
+                .ok()
+                .filter(|_| input.trim_start().starts_with(['+', '＋']))
+        };
+        phone::to_e164(input, self.0.or_else(any)?).filter(|number| number.len() <= Self::MAX_BYTES)
     }
 }
 

@@ -297,7 +297,7 @@ impl Verifier {
             // Otherwise a user of the tenant's site who can choose their own ID would read someone else's conversations.
             let customer = routing::ids::CustomerId(subject.to_owned());
             let is_forged_visitor = customer.is_visitor() && signed_by.kid != protocol::token::visitor_key_id(tenant);
-            if customer.is_address() || is_forged_visitor {
+            if customer.is_address() || customer.is_staff_created() || customer.is_company() || is_forged_visitor {
                 return Err(AuthError::ReservedSubject);
             }
         }

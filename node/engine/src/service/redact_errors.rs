@@ -130,9 +130,12 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RequestHuman { conversation }
         | Command::ReceiveMessage { conversation, .. }
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
+        Command::ChangeChannel(change) => Some(change.conversation),
         Command::ApplyTurn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
         | Command::StartOutbound(_)
+        | Command::UpdateConversation { .. }
+        | Command::MergeConversations { .. }
         | Command::PutTenant { .. }
         | Command::PutQueue { .. }
         | Command::RemoveQueue { .. }
@@ -140,6 +143,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RemoveSkill { .. }
         | Command::PutAgent { .. }
         | Command::RemoveAgent { .. }
+        | Command::SetAgentDisabled { .. }
         | Command::PutRules { .. }
         | Command::SignIn { .. }
         | Command::SignOut { .. }
@@ -178,6 +182,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::PurgeBefore { .. }
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }
+        | Command::PutView { .. }
         | Command::UpdateDelivery { .. } => None,
     }
 }

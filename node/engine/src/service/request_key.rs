@@ -25,6 +25,21 @@ static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
 static OWN_NUMBER: AtomicU64 = AtomicU64::new(OWN_INSTANCES);
 
 impl RequestKey {
+    /// Returns a hash of the key and `seed`, for an ID that must be the same when the request is retried.
+    pub fn digest(self, seed: u128) -> u128 {
+        xxhash_rust::xxh3::xxh3_128(&cluster::codec::encode(&(self.instance, self.number, seed)))
+    }
+
+    /// Returns the key of one command of a request that has many. The commands fill idempotency windows of their own,
+    /// so they can run in any order and a retry finds all of their results.
+    pub fn part(self, index: usize) -> Self {
+        let window = routing::limits::IDEMPOTENCY_WINDOW;
+        Self {
+            instance: self.digest((index / window) as u128) as u64,
+            number: (index % window) as u64 + 1,
+        }
+    }
+
     /// Parses `<instance>-<number>`. Returns `None` unless both parts are unsigned 64-bit decimal integers.
     pub fn parse(text: &str) -> Option<Self> {
         let (instance, number) = text.split_once('-')?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::try_join_all;
 use protocol::access::{Identity, IdentityKind, Permission, QueueScope};
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
@@ -77,42 +78,51 @@ async fn scope_of(
     identity: &Identity,
     queues: QueueScope,
 ) -> Result<Option<SearchScope>, Problem> {
-    if queues.is_all() {
+    let Some(mut scope) = scope_without_history(identity, queues) else {
         return Ok(None);
-    }
+    };
     let (tenant, after) = (identity.tenant, u64::MAX);
     let desk = match identity.agent() {
         Some(agent) => core.query(tenant, query::AgentEvents { agent, after }).await?.desk,
         None => Vec::new(),
     };
-    let (mut conversations, mut customers) = (BTreeSet::new(), BTreeSet::new());
-    for view in desk {
-        if !identity.may_see(&view) {
-            continue;
-        }
-        conversations.insert(view.conversation);
-        if !customers.insert(view.customer.clone()) {
-            continue;
-        }
-        if let Some(contact) = core.query(tenant, query::Contact(view.customer)).await? {
-            customers.insert(contact.customer);
-            customers.extend(contact.others);
-        }
+    for view in desk.into_iter().filter(|view| identity.may_see(view)) {
+        scope.conversations.insert(view.conversation);
+        scope.customers.insert(view.customer);
     }
+    // Concurrent queries share a read barrier.
+    let contacts: Vec<_> = scope
+        .customers
+        .iter()
+        .map(|id| core.query(tenant, query::Contact(id.clone())))
+        .collect();
+    for contact in try_join_all(contacts).await?.into_iter().flatten() {
+        scope.customers.insert(contact.customer);
+        scope.customers.extend(contact.others);
+    }
+    Ok(Some(scope))
+}
+
+/// Like [`search_scope`], for a search that excludes closed conversations. It needs no query.
+pub fn open_scope(identity: &Identity) -> Option<SearchScope> {
+    scope_without_history(identity, history_queues(identity))
+}
+
+fn scope_without_history(identity: &Identity, queues: QueueScope) -> Option<SearchScope> {
     let own_queues = match &identity.who {
         IdentityKind::Agent { settings, .. } if identity.has(Permission::ConversationsHandle) => {
             settings.queues.keys().copied().collect()
         }
         _ => BTreeSet::new(),
     };
-    Ok(Some(SearchScope {
+    (!queues.is_all()).then(|| SearchScope {
         own_queues,
         agent: identity.agent(),
-        conversations,
-        customers,
+        conversations: BTreeSet::new(),
+        customers: BTreeSet::new(),
         queues,
         reads_queues: identity.has(Permission::ConversationsRead),
-    }))
+    })
 }
 
 /// Returns the contact that a customer ID belongs to.
@@ -133,7 +143,7 @@ pub async fn visible_contact(
         }
         None => core.query(identity.tenant, query::Contact(customer)).await?,
     };
-    found.ok_or(unknown)
+    found.filter(|found| !found.customer.is_company()).ok_or(unknown)
 }
 
 /// Checks that the caller may write to a customer ID. Only a caller who sees all contacts can create one.

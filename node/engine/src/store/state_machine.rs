@@ -29,12 +29,13 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
 use super::log_encryption::{self, LogCiphers};
+use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES, EncryptedContent,
     Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, REPLACEMENTS, REPORTS,
-    RESOURCES, STORED_FILES, address_key, child_key, conversation_key, entry_key, fact_key, feed_key, feedback_key,
-    file_key, mark_key, part_key, plain, presence_key, replacement_key, resource_key, visit_key,
+    RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key, fact_key, feed_key,
+    feedback_key, file_key, mark_key, part_key, plain, presence_key, replacement_key, resource_key, visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -367,6 +368,32 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
+                // The conversation may have passed to the contact of the new address.
+                Event::Entry(entry) if matches!(entry.kind, routing::event::EntryKind::ChannelChanged { .. }) => {
+                    if let Some(view) = of.conversation(entry.conversation) {
+                        let number = of.keys().customer(&view.customer);
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number), &view.customer);
+                        self.put(CUSTOMERS, visit_key(tenant, number, view.conversation), sealed);
+                    }
+                }
+                // A new conversation reports its initial attributes in the same way.
+                Event::Updated { conversation, changes } => {
+                    let has_details = changes.iter().any(|change| match change {
+                        ConversationChange::Attributes(all) => all.keys().any(|name| detail_name(name).is_some()),
+                        _ => false,
+                    });
+                    let view = has_details.then(|| of.conversation(*conversation)).flatten();
+                    for detail in view.iter().flat_map(provided_in) {
+                        let number = of.keys().customer(&detail.customer);
+                        // A redacted value is unverified, so it would not overwrite its verified original.
+                        if !detail.source.is_verified() && redacts(events, *conversation, changes, &detail.name) {
+                            self.put(CUSTOMERS, detail_key(tenant, number, &detail.name, true), None);
+                        }
+                        let key = detail_key(tenant, number, &detail.name, detail.source.is_verified());
+                        let sealed = self.encrypt(tenant, KeyPath::customer(number), &detail);
+                        self.put(CUSTOMERS, key, sealed);
+                    }
+                }
                 Event::Imported {
                     closed: Some(closed), ..
                 } => {
@@ -547,6 +574,22 @@ impl RowWriter<'_> {
 
 #[cfg(test)]
 mod encryption_tests;
+
+/// Returns whether `changes` rewrite the contact detail `name` as part of a redaction in `conversation`.
+fn redacts(
+    events: &[TenantEvent],
+    conversation: routing::ids::ConversationId,
+    changes: &[ConversationChange],
+    name: &str,
+) -> bool {
+    let attribute = format!("{}{name}", routing::command::STAFF_ATTRIBUTES);
+    changes
+        .iter()
+        .any(|change| matches!(change, ConversationChange::Attributes(all) if all.contains_key(&attribute)))
+        && events
+            .iter()
+            .any(|one| matches!(&one.event, Event::Redacted { entry, .. } if entry.conversation == conversation))
+}
 
 #[cfg(test)]
 mod tests {

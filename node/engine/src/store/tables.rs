@@ -55,8 +55,8 @@ pub const FEED: u8 = RUN_TABLES_FROM + 1;
 /// The table of configuration resources. It maps `(tenant, kind, name, version)` to the content of that version of the
 /// resource.
 pub const RESOURCES: u8 = 5;
-/// The table of contacts. For each `(tenant, customer number)`, it stores the contact updates and the conversations
-/// that the customer started.
+/// The table of contacts. For each `(tenant, customer number)`, it stores the contact updates, the conversations that
+/// the customer started and the details that they provided.
 pub const CUSTOMERS: u8 = 6;
 /// The index of contacts by address. It maps `(tenant, address hash, log index, position)` to the update that added or
 /// removed the address.
@@ -201,6 +201,15 @@ pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: Conve
     let mut key = customer_key(tenant, customer);
     key.push(1);
     key.extend((!conversation.0).to_be_bytes());
+    key
+}
+
+/// Returns the key of a [`super::provided_details::ProvidedDetail`] in [`CUSTOMERS`]. A verified value has its own key,
+/// so an unverified one never replaces it.
+pub fn detail_key(tenant: TenantId, customer: CustomerNumber, name: &str, is_verified: bool) -> Vec<u8> {
+    let mut key = customer_key(tenant, customer);
+    key.extend([2, u8::from(is_verified)]);
+    key.extend(name.as_bytes());
     key
 }
 

@@ -200,3 +200,18 @@ async fn oversized_empty_and_unsized_uploads_are_rejected() {
             .all(|entry| entry["content"]["kind"] != "file")
     );
 }
+
+#[tokio::test]
+async fn private_file_is_for_staff_only() {
+    let (rig, aiko, ann) = (crate::tests::rig().await, agent("aiko"), customer("ann"));
+    let path = format!("/v1/conversations/{}", rig.assigned_conversation().await.0);
+    let upload = format!("{path}/files?name=internal.png&private=true");
+    assert_eq!(send(&rig, "POST", &upload, &ann, &[], PNG).await.status(), 403);
+    let uploaded = send(&rig, "POST", &upload, &aiko, &[], PNG).await;
+    let file = uploaded.headers()["location"].to_str().unwrap();
+    for (token, status) in [(&aiko, 200), (&ann, 404)] {
+        assert_eq!(send(&rig, "GET", file, token, &[], b"").await.status(), status);
+        let entries = rig.get(&format!("{path}/entries"), token).await.ok();
+        assert_eq!(entries.to_string().contains("internal.png"), status == 200);
+    }
+}

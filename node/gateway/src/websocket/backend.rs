@@ -7,7 +7,9 @@ use engine::service::auth::SignedBy;
 use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::watchers::InboxWatchers;
 use protocol::access::Identity;
+use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::settings::Classification;
@@ -105,6 +107,10 @@ pub trait GatewayBackend: CommandExecutor {
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
     /// Publishes a WebRTC signaling message from `who` to the conversation's subscribers.
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str);
+    /// Publishes a viewer's activity to the conversation's subscribers.
+    fn viewing(&self, tenant: TenantId, conversation: ConversationId, agent: AgentId, activity: ViewerActivity);
+    /// Returns the registry of this node's connections that sent `watch_inbox`.
+    fn inbox_watchers(&self) -> InboxWatchers;
     /// Returns whether this node is draining and therefore rejects new connections.
     fn draining(&self) -> bool;
     /// Returns this node's ID.

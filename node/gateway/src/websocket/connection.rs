@@ -4,6 +4,7 @@
 //! form a lane and run one at a time. The `socket` module drives this state and performs the I/O.
 
 mod agent_snapshot;
+mod inbox;
 mod permissions;
 mod signals;
 mod subscriptions;
@@ -140,6 +141,7 @@ pub struct Connection {
     rounds: u64,
     agent: Option<AgentFollowed>,
     rights: PermissionState,
+    inbox_watch: Option<Arc<Inbox>>,
     _drain: SubscriptionGuard,
 }
 
@@ -171,6 +173,7 @@ impl Connection {
             reads: 0,
             rounds: 0,
             agent: None,
+            inbox_watch: None,
             rights: PermissionState::of(token),
             _drain: drain,
         };
@@ -231,6 +234,8 @@ impl Connection {
                 );
             }
             ClientFrame::Typing { conversation, typing } => self.typing(id, conversation, typing, out),
+            ClientFrame::Viewing { conversation, activity } => self.viewing(id, conversation, activity, out),
+            ClientFrame::WatchInbox {} => self.watch_inbox(id, out),
             ClientFrame::Signal { conversation, signal } => self.signal(id, conversation, &signal, out),
             ClientFrame::Follow { conversation, cursor } => self.check_follow(Some(id), conversation, cursor),
             ClientFrame::Unfollow { conversation } => {

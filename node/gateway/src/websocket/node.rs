@@ -17,10 +17,12 @@ use engine::service::credentials::{
 };
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::watchers::InboxWatchers;
 use engine::{AppState, Engine};
 use futures::future::BoxFuture;
 use policy::rules::RoutingOverrides;
 use protocol::access::IdentityKind;
+use protocol::inbox::ViewerActivity;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -42,6 +44,8 @@ pub struct NodeBackend {
     pub state: AppState,
     /// The ID of this node in the cluster.
     pub node: u64,
+    /// The connections that watch the inbox.
+    pub inbox_watchers: InboxWatchers,
 }
 
 /// Verifies a token with the same rules as the REST API and returns the user that it identifies.
@@ -221,6 +225,16 @@ impl GatewayBackend for NodeBackend {
 
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
         self.engine.subscriptions().signal(tenant, conversation, who, signal);
+    }
+
+    fn viewing(&self, tenant: TenantId, conversation: ConversationId, agent: AgentId, activity: ViewerActivity) {
+        self.engine
+            .subscriptions()
+            .viewing(tenant, conversation, agent, activity);
+    }
+
+    fn inbox_watchers(&self) -> InboxWatchers {
+        self.inbox_watchers.clone()
     }
 
     fn draining(&self) -> bool {

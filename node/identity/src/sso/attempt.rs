@@ -36,7 +36,7 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Starts an attempt. A `return_to` that is not a path on this site is ignored.
     pub(super) fn new(login: &Login, return_to: Option<String>, link: Option<SessionId>) -> Self {
-        let default = if link.is_some() { "/account" } else { "/workspace" };
+        let default = if link.is_some() { "/account" } else { "/inbox" };
         let return_to = return_to.filter(|path| is_local_path(path));
         Self {
             state: random_secret(),

@@ -48,7 +48,7 @@ struct LoginParams {
     workspace: Option<String>,
     /// An alias of `workspace`.
     tenant: Option<String>,
-    /// The path on this site to open after signing in. The default is `/workspace`.
+    /// The path on this site to open after signing in. The default is `/inbox`.
     return_to: Option<String>,
 }
 

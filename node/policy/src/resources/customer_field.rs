@@ -21,7 +21,7 @@ pub struct CustomerField {
     pub description: String,
 }
 
-/// The type of a custom customer field.
+/// The type of a custom field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FieldType {
@@ -34,26 +34,42 @@ pub enum FieldType {
     Bool,
 }
 
-impl CustomerField {
-    /// Validates `value` against the field's type and choices. Returns an error message, or `None` if the value is
-    /// valid.
-    pub fn wrong(&self, value: &Value) -> Option<String> {
+impl FieldType {
+    pub(super) fn value_error(self, choices: &[String], value: &Value) -> Option<String> {
         let fits = match value {
-            Value::Text(_) => self.r#type == FieldType::Text,
-            Value::Number(_) | Value::Decimal(_) => self.r#type == FieldType::Number,
-            Value::Bool(_) => self.r#type == FieldType::Bool,
+            Value::Text(_) => self == FieldType::Text,
+            Value::Number(_) | Value::Decimal(_) => self == FieldType::Number,
+            Value::Bool(_) => self == FieldType::Bool,
         };
         match value {
-            _ if !fits => Some(match self.r#type {
+            _ if !fits => Some(match self {
                 FieldType::Text => "expected a string".to_owned(),
                 FieldType::Number => "expected a number".to_owned(),
                 FieldType::Bool => "expected `true` or `false`".to_owned(),
             }),
-            Value::Text(text) if !self.choices.is_empty() && !self.choices.contains(text) => {
-                Some(format!("expected one of: {}", self.choices.join(", ")))
+            Value::Text(text) if !choices.is_empty() && !choices.contains(text) => {
+                Some(format!("expected one of: {}", choices.join(", ")))
             }
             _ => None,
         }
+    }
+
+    pub(super) fn choices_error(self, choices: &[String]) -> Option<(&'static str, String)> {
+        let wrong = self != FieldType::Text && !choices.is_empty();
+        wrong.then(|| {
+            (
+                "choices",
+                "`choices` is allowed only for fields of type `text`".to_owned(),
+            )
+        })
+    }
+}
+
+impl CustomerField {
+    /// Validates `value` against the field's type and choices. Returns an error message, or `None` if the value is
+    /// valid.
+    pub fn wrong(&self, value: &Value) -> Option<String> {
+        self.r#type.value_error(&self.choices, value)
     }
 }
 
@@ -62,12 +78,6 @@ impl Resource for CustomerField {
     const STAFF_READABLE: bool = true;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
-        let wrong = self.r#type != FieldType::Text && !self.choices.is_empty();
-        wrong.then(|| {
-            (
-                "choices",
-                "`choices` is allowed only for fields of type `text`".to_owned(),
-            )
-        })
+        self.r#type.choices_error(&self.choices)
     }
 }

@@ -64,7 +64,8 @@ fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity
     struct Provided {
         #[serde(deserialize_with = "not_null")]
         total: Option<u32>,
-        interruptible: u32,
+        #[serde(deserialize_with = "not_null")]
+        interruptible: Option<u32>,
         #[serde(deserialize_with = "not_null")]
         channels: Option<BTreeMap<Channel, ChannelCapacity>>,
         #[serde(deserialize_with = "not_null")]
@@ -80,7 +81,7 @@ fn capacity_with_defaults<'de, D: Deserializer<'de>>(from: D) -> Result<Capacity
         None => Capacity::every_channel(given.total.unwrap_or(Capacity::DEFAULT_TOTAL)),
     };
     Ok(Capacity {
-        interruptible: given.interruptible,
+        interruptible: given.interruptible.unwrap_or(defaults.interruptible),
         other_channels: given.other_channels.unwrap_or(defaults.other_channels),
         ..defaults
     })

@@ -40,6 +40,23 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
         ended_at_ms: None,
         outcome: None,
         served_ms: 0,
+        number: 1,
+        status: routing::helpdesk::ConversationStatus::Open,
+        customer_phase: match phase {
+            Phase::Offered => Phase::Waiting,
+            Phase::WrapUp => Phase::Closed,
+            other => other,
+        },
+        assignee: agent.filter(|_| phase != Phase::Offered),
+        team: None,
+        live: true,
+        spam: false,
+        merged_into: None,
+        merged: Vec::new(),
+        updated_at_ms: 0,
+        awaiting_reply: false,
+        snoozed_until_ms: None,
+        undo_by: None,
     }
 }
 
@@ -294,7 +311,10 @@ fn read_only_person_can_only_read() {
     let frames = crate::frames::ClientFrame::REQUIREMENTS.iter();
     let frames = frames.filter(|(_, requirement)| reader.check(*requirement).is_ok());
     let names: Vec<_> = frames.map(|(name, _)| *name).collect();
-    assert_eq!(names, ["hello", "follow", "unfollow", "ping", "pong"]);
+    assert_eq!(
+        names,
+        ["hello", "follow", "unfollow", "viewing", "watch_inbox", "ping", "pong"]
+    );
 }
 
 #[test]

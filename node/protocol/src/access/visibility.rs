@@ -10,6 +10,7 @@ use std::sync::Arc;
 use routing::command::{Author, Principal, Reader, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::features::Features;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Epoch, Seq};
 
 use super::{Identity, for_customers, owns, role_in};
@@ -120,7 +121,7 @@ impl Viewer {
     }
 
     /// Returns the conversation with hidden data removed for this viewer. Customers see the status "waiting" while it
-    /// is being offered to an agent, and "closed" during the agent's wrap-up.
+    /// is being offered to an agent, and "closed" during the agent's wrap-up. They do not see a snooze by staff.
     pub fn conversation(self, view: &ConversationView) -> Cow<'_, ConversationView> {
         if self == Self::Staff {
             return Cow::Borrowed(view);
@@ -130,10 +131,13 @@ impl Viewer {
             conversation: view.conversation,
             channel: view.channel.clone(),
             customer: view.customer.clone(),
-            phase: match view.phase {
-                Phase::Offered => Phase::Waiting,
-                Phase::WrapUp => Phase::Closed,
-                other => other,
+            phase: view.customer_phase,
+            customer_phase: view.customer_phase,
+            number: view.number,
+            live: view.live,
+            status: match view.customer_phase {
+                Phase::Closed => ConversationStatus::Resolved,
+                _ => ConversationStatus::Open,
             },
             agent: view.agent.filter(|agent| self.can_see_participant(*agent, view)),
             last_seq: view.last_seq_for_customer,
@@ -151,7 +155,7 @@ impl Viewer {
             participants: (view.participants.iter().copied())
                 .filter(|(_, role)| role.for_customer())
                 .collect(),
-            schedule: view.schedule,
+            schedule: view.schedule.filter(|_| view.customer_phase == Phase::Scheduled),
             callback: view.callback.clone(),
             rating: view.rating,
             queue: None,
@@ -173,6 +177,15 @@ impl Viewer {
             ended_at_ms: None,
             outcome: None,
             served_ms: 0,
+            assignee: None,
+            team: None,
+            spam: false,
+            merged_into: None,
+            merged: Vec::new(),
+            updated_at_ms: 0,
+            awaiting_reply: false,
+            snoozed_until_ms: None,
+            undo_by: None,
         })
     }
 }

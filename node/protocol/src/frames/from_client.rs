@@ -140,6 +140,16 @@ pub enum ClientFrame {
         /// Whether the sender is currently typing.
         typing: bool,
     },
+    /// Tells the other staff who follow a conversation what the sender is doing in it. Repeat it every 10 seconds. It
+    /// is neither stored nor acknowledged.
+    Viewing {
+        /// A conversation that the sender follows.
+        conversation: ConversationId,
+        /// What the sender is doing.
+        activity: crate::inbox::ViewerActivity,
+    },
+    /// Subscribes to `inbox_changed` frames until the connection closes. The first one follows the acknowledgment.
+    WatchInbox {},
     /// Relays a WebRTC signaling message between the customer and the assignee. It is neither stored nor acknowledged.
     Signal {
         /// The conversation to which the call belongs.

@@ -55,6 +55,23 @@ pub enum ServerFrame {
         /// Whether the party is currently typing.
         typing: bool,
     },
+    /// A colleague has a followed conversation on screen. Discard it unless it is repeated within 25 seconds. Customers
+    /// never receive it.
+    Viewing {
+        /// The conversation that the colleague is viewing.
+        conversation: ConversationId,
+        /// The colleague.
+        agent: AgentId,
+        /// What the colleague is doing.
+        activity: crate::inbox::ViewerActivity,
+    },
+    /// The data behind the inbox may have changed. It is throttled, and sent only after `watch_inbox`.
+    InboxChanged {
+        /// Whether to fetch conversation lists and views again.
+        conversations: bool,
+        /// Whether to fetch resources and the directory again.
+        settings: bool,
+    },
     /// A WebRTC signaling message from the other party of a browser call.
     Signal {
         /// The conversation to which the call belongs.

@@ -468,7 +468,19 @@ pub const METRICS: &[Metric] = &[
     histogram(
         "kaiwa_index_query_duration_seconds",
         None,
-        "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts.",
+        "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts, counts.",
+    ),
+    counter(
+        "kaiwa_inbox_queries_total",
+        "Conversation lists, searches and sets of view counts, by source: memory, index.",
+    ),
+    counter(
+        "kaiwa_inbox_notifications_total",
+        "Frames that told a client to refresh its inbox.",
+    ),
+    counter(
+        "kaiwa_bulk_updates_total",
+        "Conversations in bulk updates, by outcome: ok, failed.",
     ),
     counter(
         "kaiwa_search_indexes_discarded_total",
@@ -727,6 +739,11 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_conversations_restored_total", &[]),
     ("kaiwa_conversation_restores_skipped_total", &[]),
     ("kaiwa_repeat_contacts_total", &[]),
+    ("kaiwa_inbox_queries_total", &[("source", "memory")]),
+    ("kaiwa_inbox_queries_total", &[("source", "index")]),
+    ("kaiwa_inbox_notifications_total", &[]),
+    ("kaiwa_bulk_updates_total", &[("outcome", "ok")]),
+    ("kaiwa_bulk_updates_total", &[("outcome", "failed")]),
     ("kaiwa_import_lines_total", &[("status", "imported")]),
     ("kaiwa_import_messages_total", &[]),
     ("kaiwa_archive_repairs_total", &[]),

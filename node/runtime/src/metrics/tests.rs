@@ -96,6 +96,9 @@ fn report_everything() {
     index_bytes("acme", 1_000);
     index_error("write");
     index_query("conversations", ms);
+    inbox::queried("memory");
+    inbox::notified();
+    inbox::bulk_updated(true);
     command_undecryptable();
     conversation_restored();
     conversation_restore_skipped();

@@ -23,6 +23,7 @@ enum Retry {
 const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("address_in_use", &[409], No, "The recipient's address belongs to another contact."),
     ("agents_busy", &[429], Yes, "The campaign's queue has waiting customers or no free agent to handle replies."),
+    ("already_assigned", &[409], No, "Another agent has the conversation."),
     ("already_exists", &[409], No, "The ID or name is already taken."),
     ("already_greeted", &[], No, "The client sent a second `hello` frame on the same connection."),
     ("already_in_cluster", &[409], No, "One of the nodes already belongs to a cluster."),
@@ -160,6 +161,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("unknown_calendar", &[404], No, "The calendar does not exist."),
     ("unknown_campaign", &[404], No, "The campaign does not exist."),
     ("unknown_channel", &[404], No, "The channel account does not exist or does not support this operation."),
+    ("unknown_company", &[404], No, "The company does not exist, or the caller is not allowed to see it."),
     ("unknown_conversation", &[404], No, "The conversation does not exist, or the caller is not allowed to see it."),
     ("unknown_customer", &[404], No, "The contact does not exist."),
     ("unknown_driver", &[422], No, "The channel account names a driver that this build does not have."),
@@ -187,6 +189,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("unknown_type", &[], No, "The frame's `type`, or another enumerated value in the frame, is not defined."),
     ("unknown_value", &[422], No, "A field's value is not one of the allowed values."),
     ("unknown_version", &[404, 422], No, "The requested version of the policy or resource is not stored."),
+    ("unknown_view", &[404], No, "The saved view does not exist, or is another agent's personal view."),
     ("unknown_widget", &[404], No, "The widget does not exist."),
     ("unsupported_media_type", &[415], No, "The request's `Content-Type` is not JSON."),
     ("unsupported_version", &[422], No, "The node does not support the version of the frame or command."),
@@ -235,11 +238,14 @@ const CONSTRUCTORS: [(&str, u16); 5] = [
 /// are not passed to `Problem` as literals.
 const INDIRECT_CODES: &[(&str, &str)] = &[
     ("routing/src/rejection.rs", r#"=> "([a-z_]+)""#),
+    ("node/api/src/companies.rs", CONFLICT_CODE),
+    ("node/api/src/contact_", CONFLICT_CODE),
     ("node/api/src/customers.rs", r#"\(\(\s*"([a-z_]+)","#),
     ("node/api/src/reports/replay.rs", r#"\(\s*"([a-z]+_[a-z_]+)","#),
     ("node/engagement/src/campaigns.rs", r#"retry_later\(\s*"([a-z_]+)""#),
     ("node/engine/src/http/", r#"(?:AuthError::\w+|[_")]) => "([a-z_]+)""#),
     ("node/engine/src/service/classify.rs", r#"=> "([a-z_]+)""#),
+    ("node/engine/src/service/update.rs", r#"\sinvalid\("([a-z_]+)""#),
     ("node/files/src/routes.rs", r#"_UNAVAILABLE: &str = "([a-z_]+)""#),
     ("node/gateway/src/websocket.rs", r#"\.status\(\),\s*"([a-z_]+)""#),
     ("node/gateway/src/websocket/socket.rs", FRAME_CODE),
@@ -248,6 +254,7 @@ const INDIRECT_CODES: &[(&str, &str)] = &[
     ("node/runtime/src/error.rs", r#"=> "([a-z_]+)""#),
     ("node/runtime/src/problem.rs", r#"Self::\w+\(\s*"([a-z_]+)""#),
 ];
+const CONFLICT_CODE: &str = r#"\bconflict\(\s*"([a-z_]+)""#;
 const FRAME_CODE: &str = r#"(?:\bbad\(\s*\w+,\s*|code = if .*\s*)"([a-z_]+)""#;
 
 fn root() -> PathBuf {

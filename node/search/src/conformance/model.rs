@@ -196,6 +196,14 @@ pub(super) async fn agrees_with_a_naive_model(mut fixture: Fixture) {
             let total = fixture.search(&query).await.unwrap().total;
             let found = fixture.all_pages(query.clone()).await;
             assert_eq!(found, expected, "{query:?}\n{documents:?}");
+            // Without a count, an engine can skip documents.
+            let uncounted = fixture
+                .all_pages(Query {
+                    count: false,
+                    ..query.clone()
+                })
+                .await;
+            assert_eq!(uncounted, expected, "{query:?}\n{documents:?}");
             assert_eq!(total, Some(expected.len() as u64), "{query:?}\n{documents:?}");
         }
     }

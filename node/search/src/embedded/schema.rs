@@ -17,6 +17,10 @@ pub(super) const ID_HIGH: &str = "id_high";
 /// The column with the last 64 bits of the ID.
 pub(super) const ID_LOW: &str = "id_low";
 
+/// The largest set of terms that becomes a union, which can skip documents. A `TermSetQuery` first reads every posting
+/// of its terms, so it takes time in proportion to all of history.
+const UNION_TERMS_MAX: usize = 64;
+
 pub(super) struct Fields {
     pub(super) keywords: Field,
     pub(super) text: Field,
@@ -127,6 +131,9 @@ fn any_term(field: Field, texts: &[String]) -> Box<dyn Query> {
         [text] => Box::new(TermQuery::new(
             Term::from_field_text(field, text),
             IndexRecordOption::Basic,
+        )),
+        _ if texts.len() <= UNION_TERMS_MAX => Box::new(BooleanQuery::union(
+            texts.chunks(1).map(|text| any_term(field, text)).collect(),
         )),
         _ => Box::new(TermSetQuery::new(terms(field, texts))),
     }

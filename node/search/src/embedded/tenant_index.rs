@@ -16,6 +16,7 @@ use tantivy::{Index, IndexReader, IndexSettings, IndexWriter, ReloadPolicy, Tant
 use super::collector::collect;
 use super::directory::CheckpointedDirectory;
 use super::schema::{self, Fields};
+use super::zones::ZoneCache;
 use crate::document::{Change, Position};
 use crate::plan::{Hits, Operation, Plan};
 use crate::record::VERSION;
@@ -31,6 +32,7 @@ pub(super) struct TenantIndex {
     pub(super) fields: Fields,
     pub(super) reader: IndexReader,
     index: Index,
+    zones: ZoneCache,
     /// `None` if the index is in memory.
     directory: Option<CheckpointedDirectory>,
     /// The writer and the time of its last use. It owns all threads, so it exists only while the tenant writes. The
@@ -79,6 +81,7 @@ impl TenantIndex {
             fields,
             reader: open_reader(&index)?,
             index,
+            zones: ZoneCache::default(),
             directory,
             writer: Mutex::new(None),
             position: Mutex::new(payload.map(|payload| payload.position)),
@@ -90,7 +93,7 @@ impl TenantIndex {
     }
 
     pub(super) fn search(&self, plan: &Plan) -> tantivy::Result<Hits> {
-        collect(&self.reader.searcher(), &self.fields, plan)
+        collect(&self.reader.searcher(), &self.fields, &self.zones, plan)
     }
 
     pub(super) fn apply(&self, changes: Vec<Change>, position: Position) -> tantivy::Result<()> {

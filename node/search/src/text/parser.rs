@@ -67,8 +67,8 @@ impl TextQuery {
         Self { clauses, has_input }
     }
 
-    #[cfg(test)]
-    pub(crate) fn from_clause(clause: Clause) -> Self {
+    /// Returns the query that has only this clause.
+    pub fn from_clause(clause: Clause) -> Self {
         Self {
             clauses: vec![clause],
             has_input: true,

@@ -127,6 +127,7 @@ async fn visitors_displace_only_their_own_idle_uploads() {
             by: Principal::Customer(uploader),
             name: "file".to_owned(),
             bytes: 1,
+            private: false,
         };
         rig.run(OWN_TENANT, begin);
     }

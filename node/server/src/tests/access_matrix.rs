@@ -24,7 +24,7 @@ use protocol::frames::ClientFrame;
 use serde_json::json;
 
 use self::connection::{TestConnection, frame_for};
-use self::fixture::{Fixture, MARKER, Outcome};
+use self::fixture::{COMPANY_MARKER, Fixture, MARKER, Outcome};
 use self::operations::{Call, Operation, Port};
 use self::principals::{Kind, PERMISSIONS, Principal, ROLES};
 
@@ -146,6 +146,17 @@ fn violation(
     if outcome.text.contains(MARKER) {
         return Some("got data outside its queues");
     }
+    let is_kept_from_companies = principal.is_foreign || principal.name.contains("team");
+    let has_company = outcome.text.contains(COMPANY_MARKER) || (operation.path.contains("{company}") && !is_refusal);
+    if is_kept_from_companies && has_company {
+        return Some("reached a company outside its teams");
+    }
+    // This route reports a refusal in its body.
+    if operation.path == "/v1/conversations/bulk"
+        && (outcome.has_changed_state || !outcome.text.contains(r#""ok":false"#))
+    {
+        return Some("was not refused a conversation outside its queues");
+    }
     // In another tenant, the same customer ID names a different contact.
     let names_own_contact = principal.is_foreign && operation.path.contains("{customer}");
     if !operation.is_about_subject() || names_own_contact {
@@ -191,6 +202,7 @@ async fn the_public_api_enforces_permissions() {
     for path in [
         "conversations/{conversation}/entries",
         "contacts/{customer}",
+        "contact-export",
         "files/{file}",
         "search",
     ] {

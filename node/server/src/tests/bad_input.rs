@@ -212,11 +212,7 @@ async fn invalid_ids_and_parameters_are_rejected() {
         ("/v1/conversations?limit=many".to_owned(), 400, "bad_parameter"),
         ("/v1/conversations?queue=que_1".to_owned(), 400, "bad_id"),
         ("/v1/conversations?colour=red".to_owned(), 400, "unknown_parameter"),
-        (
-            format!("/v1/conversations?customer=ann&agent={AIKO}"),
-            400,
-            "bad_parameter",
-        ),
+        (format!("/v1/conversations?text=ann&agent={AIKO}"), 400, "bad_parameter"),
         ("/v1/nonsense".to_owned(), 404, "unknown_route"),
         ("/v1/conversations/".to_owned(), 404, "unknown_route"),
         ("/v1/admin/tenants".to_owned(), 404, "unknown_route"),

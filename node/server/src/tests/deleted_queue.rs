@@ -161,7 +161,7 @@ async fn a_channel_message_is_accepted_with_or_without_a_matching_rule() {
         // The provider delivers the message twice.
         rig.writes(2, "819012345678", "once+more").await;
         rig.writes(2, "819012345678", "once+more").await;
-        assert_eq!(routing_of(&rig, id).await, json!(["waiting", queue, priority]));
+        assert_eq!(routing_of(&rig, id).await, json!(["assigned", queue, priority]));
         assert_eq!(count_of(&rig, id, "once more").await, 1);
     }
 }

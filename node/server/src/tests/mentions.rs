@@ -4,11 +4,12 @@ use serde_json::json;
 use testing::{AIKO, BERT, agent, customer};
 
 #[tokio::test]
-async fn mentioned_agent_is_notified_and_can_read_and_add_notes() {
+async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let bert = agent("bert");
+    rig.run(testing::OWN_TENANT, routing::command::Command::SignOut { agent: BERT });
     assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "only Aiko has access");
 
     let note = json!({ "body": { "text": "@bert do we have it in blue?" }, "mentions": [BERT] });

@@ -63,6 +63,7 @@ fn concrete(path: &str) -> String {
         .replace("{shard}", "1")
         .replace("{kid}", "a-key")
         .replace("{skill}", "billing")
+        .replace("{view}", &routing::ids::ViewId(1).to_string())
         .replace("{file}", "file_00000000000000000000000000000001")
 }
 
@@ -314,7 +315,10 @@ fn schema_names_are_unique() {
     while let Some(dir) = dirs.pop() {
         for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
             if path.is_dir() {
-                dirs.push(path);
+                dirs.extend((!path.ends_with("node_modules")).then_some(path));
+                continue;
+            }
+            if path.extension().is_none_or(|extension| extension != "rs") {
                 continue;
             }
             let text = std::fs::read_to_string(&path).unwrap();

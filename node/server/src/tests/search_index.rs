@@ -163,10 +163,10 @@ async fn lists_filter_sort_and_count() {
         ("order=asc", &["ann", "bob", "cy"]),
         ("sort=updated", &["bob", "cy", "ann"]),
         ("status=open", &["cy", "ann"]),
-        ("status=waiting,closed", &["cy", "bob"]),
+        ("phase=waiting,closed", &["cy", "bob"]),
         (of_aiko.as_str(), &["ann"]),
         ("assignee=none&status=open", &["cy"]),
-        ("team=support&status=closed", &["bob"]),
+        ("team=support&status=resolved", &["bob"]),
         ("channel=email", &[]),
         ("field=plan:cy-plan", &["cy"]),
         ("customer=bob", &["bob"]),
@@ -178,6 +178,11 @@ async fn lists_filter_sort_and_count() {
     }
     for query in [
         "status=busy",
+        "status=closed",
+        "phase=open",
+        "priority_min=10",
+        "mentioned=you",
+        "status=open&cursor=nonsense",
         "assignee=who",
         "field=plan",
         "team=unknown",
@@ -227,10 +232,20 @@ async fn chat_continues_while_the_index_is_down() {
         ("", customer("ann")),
         ("", agent("aiko")),
         ("?assignee=me&status=open", agent("aiko")),
+        ("?assignee=me&status=open,pending&sort=updated", agent("aiko")),
+        ("?status=open,pending", supervisor()),
+        ("?number=1", agent("aiko")),
     ] {
         let page = rig.get(&format!("/v1/conversations{query}"), &token).await.ok();
         assert_eq!(page["conversations"][0]["conversation"], id);
     }
+    let saved = json!({"name": "Flowers", "filter": {"text": "wisteria"}});
+    rig.post("/v1/views", &agent("aiko"), saved).await.ok();
+    let views = rig.get("/v1/views", &agent("aiko")).await.ok()["views"].take();
+    assert_eq!(
+        json!([views[0]["count"], views[7]["name"], views[7]["count"]]),
+        json!([1, "Flowers", null])
+    );
     write(&rig, &format!("/v1/conversations/{id}"), "ann", "hello again").await;
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/search-index");
     let status = rig.admin("GET", &path, None).await.ok();

@@ -1,4 +1,4 @@
-//! A stub OpenID Connect provider on loopback. `chaos-tests/browser/login.mjs` tests with a real one.
+//! A stub OpenID Connect provider on loopback. `node/web/e2e/sso.spec.ts` tests with a real one.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -21,7 +21,7 @@ export const newAgent = (name, queues) => ({
 /** With which an agent opens their desk: { link, expires_at_ms }. */
 export async function deskLink(agent) {
   const { token, expires_at_ms } = await call("POST", of(`/agents/${agent}/token`), { hours: LINK_HOURS });
-  return { link: `${await publicAddress()}/workspace#token=${token}`, expires_at_ms };
+  return { link: `${await publicAddress()}/inbox#token=${token}`, expires_at_ms };
 }
 
 export const loading = () => `kaiwa tenant export ${session.tenant} > tenant.toml\nkaiwa tenant load tenant.toml`;

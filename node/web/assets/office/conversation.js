@@ -4,7 +4,6 @@ import { call, can, get, isAdmin, names, of, session } from "/web/office/api.js"
 import { button, buttons, list, popup, quiet, select, table, timeOf, trouble, when } from "/web/office/look.js";
 import { label, t } from "/web/office/words.js";
 import { element, make } from "/web/parts.js";
-import { called } from "/web/person.js";
 import { plain } from "/web/rich.js";
 import { credential, withCredential } from "/web/session.js";
 
@@ -12,7 +11,7 @@ import { credential, withCredential } from "/web/session.js";
 const BUTTONS_MAX = 12;
 
 export const customerName = ({ conversation, customer, attributes }) =>
-  (customer ? called(customer, { visitor: t("Visitor") }, attributes) : conversation);
+  (customer ? displayName(customer, attributes) : conversation);
 
 /** `known`: sentences that the page has of it. */
 export async function openConversation(id, known = []) {
@@ -39,7 +38,7 @@ export async function openConversation(id, known = []) {
     transcript.hidden = false;
   };
   // The session cookie works only on the node that served this page.
-  const monitor = make("a", { href: `${credential.isEmbedded ? session.nodes[0] : ""}/workspace?monitor=${id}` }, t("Monitor at the desk"));
+  const monitor = make("a", { href: `${credential.isEmbedded ? session.nodes[0] : ""}/conversations/${id}` }, t("Open in the inbox"));
   const facts = [label(it.phase), agents[it.agent], queues[it.queue], it.channel, t("priority {}", it.priority), it.rule && t("rule “{}”", it.rule), when(it.started_at_ms)];
   const shown = popup(customerName(it), quiet(facts.filter(Boolean).join(" · ")),
     element("h3", "", waits ? t("Why do they wait?") : t("Why did it go so?")), Object.assign(list([...known, ...why.sentences]), { id: "why" }),
@@ -69,4 +68,12 @@ export function openAgent({ id, name, state, presence }) {
   get("/conversations", { agent: id })
     .then(({ conversations }) => table(columns, conversations, { empty: t("No conversations.") }), trouble)
     .then((theirs) => shown.append(theirs));
+}
+
+/** Returns the name or email address that a customer gave, or else a short form of their ID. */
+function displayName(customer, attributes = {}) {
+  const given = (name) => attributes[`staff.${name}`] ?? attributes[`token.${name}`] ?? attributes[name];
+  const name = given("name") ?? given("email");
+  if (name) return String(name);
+  return /^visitor-[0-9a-f]{20}$/.test(customer) ? `${t("Visitor")} ${customer.slice(8, 12)}` : customer;
 }

@@ -135,6 +135,7 @@ export const KINDS = {
   role: { title: t("Roles"), doc: "administrators/roles.md", fresh: () => ({ permissions: ["conversations:handle"] }) },
   team: { title: t("Teams"), doc: "administrators/roles.md", first: ["description", "queues"] },
   canned_response: { title: t("Canned responses") },
+  agent_status: { title: t("Agent statuses") },
   tag: { title: t("Tags") },
   disposition: { title: t("Dispositions") },
   customer_field: { title: t("Customer fields"), doc: "administrators/contacts.md" },

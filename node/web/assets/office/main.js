@@ -94,7 +94,7 @@ function showNav() {
 }
 
 function otherApplications() {
-  const applications = [["/workspace", t("Desk")], ["/admin", t("Administration")]].filter(([path]) => path !== location.pathname && canOpen(path));
+  const applications = [["/inbox", t("Inbox")], ["/admin", t("Administration")]].filter(([path]) => path !== location.pathname && canOpen(path));
   const link = ([href, title]) => withCredential(make("a", { href }, title));
   return credential.isEmbedded ? applications.filter(([path]) => path !== "/admin").map(link) : [...applications, ["/account", t("Account")]].map(link);
 }

@@ -16,6 +16,7 @@ const WRITE_PERMISSIONS = {
   article: "content:write",
   blocklist: "blocklist:write",
   canned_response: "content:write",
+  agent_status: "content:write",
   disposition: "content:write",
   retention_rule: "data:erase",
   role: "members:write",

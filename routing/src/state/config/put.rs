@@ -265,7 +265,12 @@ pub(crate) fn remove_agent(d: &mut Draft<'_>, id: AgentId) -> Result<Receipt, Re
             needs: "offline".to_owned(),
         });
     }
-    if d.base().conversations_of_agent(id).next().is_some() {
+    crate::state::conversation::assignment::release_all(d, id)?;
+    let is_involved = |conversation| {
+        d.conversation(conversation)
+            .is_ok_and(|row| row.involved().any(|agent| agent == id))
+    };
+    if d.base().conversations_of_agent(id).any(is_involved) {
         return Err(Rejection::InUse {
             what: format!("agent {id}"),
             by: "conversations".to_owned(),

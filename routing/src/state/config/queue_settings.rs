@@ -4,8 +4,8 @@ use crate::ids::{QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{
-    ClosingAction, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, Ring, RingOpens, ShareRule,
-    SkillChange, WhenClosed, WhenFull, WrapUp,
+    AbsentAssignee, ClosingAction, EscalateAction, EscalateWhen, Order, QueueSettings, ReturnWhenFull, Ring, RingOpens,
+    ShareRule, SkillChange, WhenClosed, WhenFull, WrapUp,
 };
 use crate::state::validate::{self, AnyIds, KnownIds};
 
@@ -113,6 +113,9 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
     }
     if let ReturnWhenFull::WaitForAssigneeMs(ms) = s.return_when_full {
         all.push(("return_when_full", ms));
+    }
+    if let AbsentAssignee::RequeueAfterMs(ms) = s.absent_assignee {
+        all.push(("absent_assignee", ms));
     }
     if let Some(no_reply) = &s.no_reply {
         all.extend([("after_ms", no_reply.after_ms), ("exclude_ms", no_reply.exclude_ms)]);

@@ -3,18 +3,23 @@
 use std::sync::Arc;
 
 use super::admission::Admission;
-use super::{admission, deferred_admission, message, offer, participants, reroute, start};
+use super::{
+    admission, assignment, asynchronous, deferred_admission, merge, message, offer, participants, reroute, start,
+};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::WrapUp;
+use crate::settings::{AbsentAssignee, WrapUp};
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
 use crate::state::platform::upload_limits;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
+
+/// The routing explanation of a conversation that went straight back to its assignee.
+pub(crate) const REOPENED: &str = "reopened with the same assignee";
 
 pub(crate) fn close(
     d: &mut Draft<'_>,
@@ -82,7 +87,7 @@ fn classify_outcome(
     Ok((outcome, resolved))
 }
 
-fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -> Result<(), Rejection> {
+pub(crate) fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -> Result<(), Rejection> {
     if let Some(text) = text {
         d.conversation_mut(id)?.notes.disposition = Some(Arc::new(text.to_owned()));
     }
@@ -139,6 +144,7 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     let kept_ms = settings.as_ref().map_or(0, |(_, settings)| settings.reopen_window_ms);
     let until_ms = d.at_ms.saturating_add(kept_ms);
     let wrap_up_ms = match settings.as_ref().map(|(_, settings)| &settings.wrap_up) {
+        _ if asynchronous::keeps_assignee(d, row) => 0,
         Some(WrapUp::Timed { length_ms, .. }) => *length_ms,
         Some(WrapUp::Manual { longest_ms }) => *longest_ms,
         Some(WrapUp::None) | None => 0,
@@ -230,7 +236,8 @@ fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     });
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
-    row.awaiting_reply = false;
+    row.service.ended_unanswered = std::mem::take(&mut row.awaiting_reply);
+    row.service.assignee = row.owner();
     row.service.ended_at_ms = Some(at_ms);
     row.service.outcome = Some(outcome);
     Ok(())
@@ -372,7 +379,8 @@ pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
     }
 }
 
-/// Reopens a closed conversation and queues it as a new arrival. It is briefly reserved for its last agent.
+/// Reopens a closed conversation and queues it as a new arrival. It is briefly reserved for its last agent. An
+/// asynchronous conversation goes straight back to its assignee instead.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. }) = row.stage else {
@@ -380,7 +388,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     };
     match by {
         Author::Customer | Author::System => {}
-        Author::Agent { agent, .. } if row.offers.last_agent == Some(*agent) => {}
+        Author::Agent { agent, .. } if [row.offers.last_agent, row.assignee()].contains(&Some(*agent)) => {}
         Author::Agent { .. } | Author::Participant { .. } | Author::External { .. } | Author::ThirdParty { .. } => {
             return Err(validate::not_yours());
         }
@@ -391,7 +399,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     // The window decides when a customer starts over. Staff can reopen a conversation of any age.
-    if d.at_ms > until_ms && matches!(by, Author::Customer | Author::System) {
+    if (d.at_ms > until_ms || row.triage().spam) && matches!(by, Author::Customer | Author::System) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     let Some(queue) = row.queue else {
@@ -403,7 +411,58 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         return Err(Rejection::QueueDeleted(id));
     }
     let was_in = queue;
-    let place = admission::again(d, queue)?;
+    let is_released =
+        *by == Author::Customer && asynchronous::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply);
+    let assignee = row
+        .assignee()
+        .filter(|agent| !row.is_live() && !is_released && asynchronous::is_person(d, *agent));
+    let place = match assignee {
+        Some(_) => Admission::Queue(queue),
+        None => admission::again(d, queue)?,
+    };
+    reset(d, id)?;
+    let row = d.conversation_mut(id)?;
+    match by {
+        Author::Customer => row.left_at_ms = None,
+        // The customer is not waiting for this conversation, so their absence must not abandon it.
+        Author::Agent { .. } | Author::Supervisor(_) => row.extras_mut().promised = true,
+        _ => {}
+    }
+    let last = row.offers.last_agent;
+    let queue = match place {
+        Admission::Queue(queue) => queue,
+        Admission::Offline { queue, text, .. } => {
+            d.enter(id, Stage::Waiting)?;
+            message::post_system_text(d, id, text)?;
+            deferred_admission::defer(d, id, queue)?;
+            return Ok(Receipt {
+                seq: Some(d.conversation(id)?.last_seq),
+                ..d.receipt_for(id)
+            });
+        }
+    };
+    if queue != was_in {
+        d.entry(id, EntryKind::Moved { queue })?;
+    }
+    d.enter(id, Stage::Waiting)?;
+    if let Some(agent) = assignee {
+        assignment::force(d, id, agent, REOPENED.to_owned())?;
+    } else {
+        let last = last.filter(|agent| start::may_be_awaited(d, *agent));
+        start::prefer(d, id, last.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS)))?;
+        start::join(d, id, queue)?;
+        start::wait(d, id)?;
+    }
+    Ok(Receipt {
+        seq: Some(d.conversation(id)?.last_seq),
+        ..d.receipt_for(id)
+    })
+}
+
+/// Clears what closing a conversation recorded, and announces that it is reopened. The caller must queue or assign it.
+pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    merge::separate(d, id)?;
+    let row = d.conversation(id)?;
     let closed_ms = row
         .service
         .ended_at_ms
@@ -427,40 +486,11 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         (extras.callback, extras.promised) = (None, false);
         row.compact();
     }
-    match by {
-        Author::Customer => row.left_at_ms = None,
-        // The customer is not waiting for this conversation, so their absence must not abandon it.
-        Author::Agent { .. } | Author::Supervisor(_) => row.extras_mut().promised = true,
-        _ => {}
-    }
-    let last = row.offers.last_agent;
+    row.service.assignee = None;
+    row.update_triage(|triage| (triage.spam, triage.is_follow_up) = (false, false));
     // Invalidate commands that are still in flight from before the conversation was closed.
     d.next_epoch(id)?;
-    d.entry(id, EntryKind::Reopened)?;
-    let queue = match place {
-        Admission::Queue(queue) => queue,
-        Admission::Offline { queue, text, .. } => {
-            d.enter(id, Stage::Waiting)?;
-            message::post_system_text(d, id, text)?;
-            deferred_admission::defer(d, id, queue)?;
-            return Ok(Receipt {
-                seq: Some(d.conversation(id)?.last_seq),
-                ..d.receipt_for(id)
-            });
-        }
-    };
-    if queue != was_in {
-        d.entry(id, EntryKind::Moved { queue })?;
-    }
-    d.enter(id, Stage::Waiting)?;
-    let last = last.filter(|agent| start::may_be_awaited(d, *agent));
-    start::prefer(d, id, last.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS)))?;
-    start::join(d, id, queue)?;
-    start::wait(d, id)?;
-    Ok(Receipt {
-        seq: Some(d.conversation(id)?.last_seq),
-        ..d.receipt_for(id)
-    })
+    d.entry(id, EntryKind::Reopened).map(drop)
 }
 
 /// Removes a closed conversation from the state at once, without leaving a tombstone.

@@ -174,7 +174,7 @@ fn tombstone(tenant: &Tenant, row: &Conversation, windows: &[(&WindowKey, &Windo
         },
         recent_until_ms,
         expires_ms: retried_until.fold(recent_until_ms, Millis::max),
-        subject: topic(&row.channel, row.attributes.get(SUBJECT)),
+        subject: (row.triage().original_topic).unwrap_or_else(|| topic(&row.channel, row.attributes.get(SUBJECT))),
         in_reply_to: topic(&row.channel, row.attributes.get(IN_REPLY_TO)),
         fingerprints: fingerprints.into(),
         newest_number: windows.iter().map(|(_, window)| window.newest()).max().unwrap_or(0),

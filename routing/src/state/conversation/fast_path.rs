@@ -76,7 +76,7 @@ fn is_eligible(row: &Conversation, author: &Author) -> bool {
         _ => false,
     };
     let has_begun = row.customer_spoke && row.replied && !row.awaits_first_reply();
-    speaks && has_begun && row.delivery().reach.is_none() && row.features().external_participants.is_empty()
+    speaks && has_begun && !row.can_wait() && row.features().external_participants.is_empty()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{close, idle, participants, resume, snooze, start};
+use super::{asynchronous, close, idle, merge, participants, resume, snooze, start, status};
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, Seq};
@@ -21,8 +21,13 @@ pub(crate) fn message(
     body: &Body,
 ) -> Result<Receipt, Rejection> {
     validate::body(body)?;
+    let id = match author {
+        Author::Customer => chat_destination(d, id)?,
+        _ => id,
+    };
     let (author, body) = (author.clone(), body.clone());
-    let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
+    let row = d.conversation(id)?;
+    let is_back = author == Author::Customer && row.delivery().reach.is_some() && !row.channel.is_asynchronous();
     let receipt = post(d, id, EntryKind::Message { author, body })?;
     if is_back {
         // The customer has returned to web chat from another channel, such as email, so stop sending replies to that
@@ -31,6 +36,17 @@ pub(crate) fn message(
             .update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (None, None));
     }
     Ok(receipt)
+}
+
+/// Returns the conversation that receives a chat message to `id`. After a merge, that is the target only if the customer
+/// can read the answer there. Otherwise the message reopens `id`.
+fn chat_destination(d: &Draft<'_>, id: ConversationId) -> Result<ConversationId, Rejection> {
+    let Some(target) = merge::destination(d, id)? else {
+        return Ok(id);
+    };
+    let row = d.conversation(target)?;
+    let is_theirs = row.customer == d.conversation(id)?.customer && row.delivery().reach.is_none();
+    Ok(if is_theirs { target } else { id })
 }
 
 /// Checks that `author` is allowed to post to the conversation now.
@@ -61,6 +77,15 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     if !row.open() && !is_recording {
         if author != Author::Customer {
             return Err(validate::wrong_state(row, "open"));
+        }
+        if row.triage().spam && close::may_continue(d, row) {
+            // The message is kept in case staff were wrong.
+            d.conversation_mut(id)?.service.ended_unanswered = true;
+            let seq = Some(d.entry(id, said)?);
+            return Ok(Receipt {
+                seq,
+                ..d.receipt_for(id)
+            });
         }
         // A customer's message reopens a closed conversation.
         close::reopen(d, id, &author)?;
@@ -98,6 +123,12 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
 /// Records a customer's message, and resumes the conversation if it is paused or snoozed.
 fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
     let seq = record_customer_message(d, id, said)?;
+    if d.conversation(id)?.triage().is_follow_up {
+        d.conversation_mut(id)?
+            .update_triage(|triage| triage.is_follow_up = false);
+    }
+    status::record_wake(d, id, None)?;
+    asynchronous::customer_wrote(d, id)?;
     match d.conversation(id)?.stage {
         Stage::Paused { .. } => resume::continue_conversation(d, id)?,
         Stage::Scheduled => snooze::wake_on_message(d, id)?,

@@ -10,9 +10,9 @@
 use std::sync::Arc;
 
 use super::start;
-use super::{idle, participants};
+use super::{assignment, idle, participants};
 use crate::command::{Explanation, Principal};
-use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::known_bugs;
 use crate::limits;
@@ -90,8 +90,8 @@ fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation
     }
 }
 
-/// Creates offers for `agents`, who must be eligible and ordered best first. If the queue has `auto_accept` enabled,
-/// the first agent is assigned immediately.
+/// Creates offers for `agents`, who must be eligible and ordered best first. If the queue has `auto_accept` enabled
+/// or the conversation is asynchronous, the first agent is assigned immediately.
 fn make(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -102,9 +102,10 @@ fn make(
         return Err(Rejection::NothingOutstanding);
     };
     let of = d.queue(queue)?;
+    let is_direct = of.settings.auto_accept || !d.conversation(id)?.is_live();
     let epoch = d.next_epoch(id)?;
     let (asked, counted) = (
-        if of.settings.auto_accept { &agents[..1] } else { agents },
+        if is_direct { &agents[..1] } else { agents },
         d.conversation(id)?.offers.only.is_none(),
     );
     for agent in asked.iter().filter(|_| counted) {
@@ -124,7 +125,7 @@ fn make(
         epoch: Some(epoch),
         ..d.receipt_for(id)
     };
-    if of.settings.auto_accept {
+    if is_direct {
         assign(d, id, first)?;
         return Ok(receipt);
     }
@@ -204,6 +205,9 @@ fn may_be_assigned(
     }
     if row.awaits_opening() {
         return no("the conversation arrived outside business hours and must wait until the queue opens");
+    }
+    if row.queueing().awaits_pick {
+        return no("the queue does not assign asynchronous conversations automatically");
     }
     if row.excludes(agent) {
         return no("the agent is temporarily excluded from this conversation");
@@ -345,6 +349,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     }
     row.replied |= row.is_voice_call();
     row.answered = true;
+    row.service.snoozed_ms = 0;
     row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
     row.offers.last_agent = Some(agent);
     let (epoch, channel, customer) = (row.epoch, Channel::clone(&row.channel), (*row.customer).clone());
@@ -612,40 +617,9 @@ pub(crate) fn assign_manually(
             needs: "unassigned or assigned to another agent".to_owned(),
         });
     }
-    must_be_connected(d.agent(agent)?)?;
-    let stays = participants::is_in_conference(d, id, agent)?;
-    match stage {
-        Stage::Offered { .. } => end(
-            d,
-            id,
-            OfferOutcome::Withdrawn {
-                why: "assigned manually".to_owned(),
-            },
-        )?,
-        Stage::Assigned { .. } | Stage::Paused { .. } => {
-            participants::remove_guests(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
-            start::lose_owner(d, id, UnassignReason::Reassigned)?;
-            let at_ms = d.at_ms;
-            d.conversation_mut(id)?.waiting_since_ms = at_ms;
-        }
-        _ => {}
-    }
-    // Check capacity after withdrawing the offer, which may have been to this agent. An agent in the conference already
-    // holds a slot.
-    if !stays {
-        let channel = d.conversation(id)?.channel.clone();
-        must_have_capacity(d.agent(agent)?, agent, &channel)?;
-    }
-    let by = match by {
-        Principal::Agent(by) => name_of(d, *by),
-        Principal::Admin(name) => name.clone(),
-        Principal::Customer(customer) => customer.0.clone(),
-    };
-    explain(d, id, agent, format!("assigned manually by {by}"))?;
-    let epoch = d.next_epoch(id)?;
-    assign(d, id, agent)?;
+    assignment::by_hand(d, id, agent, by)?;
     Ok(Receipt {
-        epoch: Some(epoch),
+        epoch: Some(d.conversation(id)?.epoch),
         ..d.receipt_for(id)
     })
 }

@@ -1,5 +1,6 @@
 //! Resuming a paused conversation, after a customer message or on request.
 //!
+//! - An asynchronous conversation always returns to its assignee. So does a snoozed chat, if the assignee is working.
 //! - If the assignee is available and has capacity, they get it back, and its epoch (fencing token) does not change.
 //! - If the assignee is at capacity, the queue's `return_when_full` setting applies. The conversation either stays
 //!   paused or is requeued at its old position, optionally reserved for the assignee for a while.
@@ -8,8 +9,8 @@
 //! - If the assignee is offline, away or no longer serves the channel, another agent in the conference takes over. If
 //!   there is none, the conversation is requeued at its old position for any agent.
 
-use super::{idle, offer, participants, snooze, start};
-use crate::event::{AgentItemKind, EntryKind, UnassignReason};
+use super::{assignment, asynchronous, idle, offer, participants, snooze, start};
+use crate::event::{AgentItemKind, EntryKind, Phase, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId};
 use crate::rejection::Rejection;
 use crate::settings::ReturnWhenFull;
@@ -23,20 +24,25 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     let (Stage::Paused { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
         return Ok(());
     };
+    let owner = d.agent(agent)?;
+    let is_expected = row.triage().snooze.is_some() && owner.is_connected() && at_work(owner);
+    if is_expected || asynchronous::keeps_assignee(d, row) {
+        return force(d, id);
+    }
     if fits(d, id, agent)? {
         return return_to_owner(d, id);
     }
-    let owner = d.agent(agent)?;
+    let stage = row.stage;
     let (gone, here) = (!can_ever_fit(owner, &row.channel), at_work(owner));
     let wait_ms = match d.queue(queue)?.settings.return_when_full {
         ReturnWhenFull::StayPaused if !gone => {
-            d.conversation_mut(id)?.returns = true;
+            d.enter(id, stage)?.returns = true;
             return Ok(());
         }
         ReturnWhenFull::WaitForAssigneeMs(wait_ms) if !gone => wait_ms,
         _ => 0,
     };
-    d.entry(id, EntryKind::Resumed)?;
+    announce(d, id)?;
     let reason = match here {
         true => UnassignReason::OwnerFull,
         false => UnassignReason::Reassigned,
@@ -47,6 +53,24 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     start::unassign(d, id, reason)?;
     start::prefer(d, id, Some((agent, wait_ms)))?;
     start::requeue(d, id)
+}
+
+/// Resumes a paused conversation with its assignee, regardless of their presence and load.
+pub(crate) fn force(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    if let Stage::Paused { agent, .. } = row.stage {
+        let channel = row.channel.clone();
+        assignment::waive_capacity(d, agent, &channel)?;
+    }
+    return_to_owner(d, id)
+}
+
+/// Records that a pause has ended, unless it was a snooze that the customer never saw.
+fn announce(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    if d.conversation(id)?.customer_phase() == Phase::Paused {
+        d.entry(id, EntryKind::Resumed)?;
+    }
+    Ok(())
 }
 
 /// Returns whether the agent is working, meaning available or draining (finishing their current conversations). For a
@@ -88,7 +112,7 @@ fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let (epoch, awaiting, queue) = (row.epoch, row.awaiting_reply, row.queue);
     let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
     let queue = queue.ok_or(Rejection::NothingOutstanding)?;
-    d.entry(id, EntryKind::Resumed)?;
+    announce(d, id)?;
     offer::explain(d, id, agent, "resumed with the same assignee after a pause".to_owned())?;
     let at_ms = d.at_ms;
     let row = d.enter(id, Stage::Assigned { agent, assigned_at_ms })?;
@@ -136,7 +160,7 @@ pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &Unassign
 }
 
 fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<(), Rejection> {
-    d.entry(id, EntryKind::Resumed)?;
+    announce(d, id)?;
     if participants::succeed(d, id, reason)? {
         return Ok(());
     }

@@ -1,5 +1,5 @@
 //! Snoozing a conversation until a given time or until an agent returns, and callback requests, which keep the
-//! customer's place in the queue.
+//! customer's place in the queue. The customer sees both. For the snooze that only staff see, see [`super::status`].
 //!
 //! - A snoozed conversation is guaranteed service. When it wakes, the queue's limits are not checked again and the
 //!   customer need not be connected.
@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use super::{offer, start};
+use super::{offer, start, status};
 use crate::command::{Author, Schedule, ScheduleUntil};
 use crate::event::{EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
@@ -175,10 +175,10 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     Ok(d.receipt_for(id))
 }
 
-/// Wakes a snoozed conversation when its timer fires, without reserving it for an agent.
+/// Wakes a snoozed conversation when its timer fires.
 pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Scheduled)?;
-    begin(d, id, None)?;
+    status::wake(d, id, None)?;
     Ok(d.receipt_for(id))
 }
 

@@ -9,7 +9,7 @@ use super::admission::{self, Admission};
 use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
 use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
-use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Phase, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
 use crate::known_bugs;
 use crate::limits;
@@ -19,7 +19,7 @@ use crate::state::config::business_hours;
 use crate::state::draft::Draft;
 use crate::state::platform::features;
 use crate::state::rows::agent::Agent;
-use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, Stage};
+use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, Stage, Tracking};
 use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
 use crate::view::Presence;
@@ -193,7 +193,8 @@ fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<Con
         return None;
     }
     // Explicitly snoozed, as opposed to awaiting deferred admission.
-    let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.queueing().pending_queue.is_none();
+    let has_its_time =
+        |row: &Conversation| row.customer_phase() == Phase::Scheduled && row.queueing().pending_queue.is_none();
     let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
     let theirs = d.base().conversations_of_customer(who.customer);
     let open: Vec<_> = theirs.filter(|id| d.conversation(*id).is_ok_and(is_open)).collect();
@@ -347,7 +348,7 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
         extras: None,
         returns: false,
         leg: None,
-        tracking: None,
+        tracking: Box::new(Tracking::new(d.next_number(), now)),
     }
 }
 
@@ -615,7 +616,7 @@ fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejec
         return Ok(());
     }
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
-    if row.awaiting_reply || (row.customer_spoke && row.offers.last_agent.is_some_and(is_bot)) {
+    if row.awaiting_reply || row.can_wait() || (row.customer_spoke && row.offers.last_agent.is_some_and(is_bot)) {
         d.conversation_mut(id)?.extras_mut().promised = true;
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Commands that take a conversation from its assignee or return it: pause, resume, transfer, override and the no-reply timeout.
 
-use super::{admission, escalate, offer, participants, resume, start, transfer_exclusion};
+use super::{admission, assignment, asynchronous, escalate, offer, participants, resume, start, transfer_exclusion};
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
@@ -45,8 +45,10 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         }
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
-            crate::state::draft::must_be_connected(d.agent(owner)?)?;
-            offer::must_have_capacity(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
+            if !asynchronous::keeps_assignee(d, row) {
+                crate::state::draft::must_be_connected(d.agent(owner)?)?;
+                offer::must_have_capacity(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
+            }
         }
     }
     resume::continue_conversation(d, id)?;
@@ -83,6 +85,12 @@ pub(crate) fn transfer(
             let how = format!("transferred by {} during a conference", offer::name_of(d, by));
             offer::explain(d, id, agent, how)?;
             participants::transfer_ownership(d, id, agent, UnassignReason::Transferred)?;
+        }
+        TransferTarget::Agent { agent, .. } if agent != from && !row.is_live() && asynchronous::is_person(d, agent) => {
+            let how = format!("transferred by {}", offer::name_of(d, by));
+            start::unassign(d, id, UnassignReason::Transferred)?;
+            d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
+            assignment::force(d, id, agent, how)?;
         }
         TransferTarget::Agent { agent, wait_ms } => {
             d.agent(agent)?;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::command::Principal;
-use crate::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind};
+use crate::command::{Principal, Value};
+use crate::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind, NOTES};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
@@ -20,7 +20,7 @@ pub(crate) fn update(
 ) -> Result<Receipt, Rejection> {
     validate::at_most("number of customers", updates.len(), limits::CONTACT_UPDATES_MAX)?;
     for (customer, known) in updates {
-        validate::customer(customer)?;
+        validate::contact_or_company(customer)?;
         validate_update(customer, known)?;
         emit(d, customer, by, known.clone());
     }
@@ -32,7 +32,12 @@ pub(super) fn validate_update(customer: &CustomerId, update: &ContactUpdate) -> 
         ContactUpdate::Fields(fields) => {
             validate::at_most("number of contact fields", fields.len(), limits::CUSTOMER_FIELDS_MAX)?;
             for (name, value) in fields {
-                validate::attribute(name, value.as_ref())?;
+                match value {
+                    Some(Value::Text(notes)) if name == NOTES => {
+                        validate::length("notes", notes.len(), limits::CONTACT_NOTES_MAX_BYTES)?;
+                    }
+                    _ => validate::attribute(name, value.as_ref())?,
+                }
             }
         }
         ContactUpdate::Address { channel, address, .. } => {

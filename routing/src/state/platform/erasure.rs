@@ -56,7 +56,7 @@ pub(crate) fn erase_listed(
     validate::at_most("number of customers", customers.len(), most)?;
     let mut all: BTreeSet<_> = conversations.iter().copied().collect();
     for customer in customers {
-        validate::customer(customer)?;
+        validate::contact_or_company(customer)?;
         if d.base().is_customer_held(customer) {
             return Err(Rejection::LegalHold);
         }

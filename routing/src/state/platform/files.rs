@@ -21,8 +21,13 @@ pub(crate) fn begin(
     conversation: ConversationId,
     by: &Principal,
     (name, bytes): (&str, u64),
+    private: bool,
 ) -> Result<Receipt, Rejection> {
-    message::may_post(d, conversation, &author(d, conversation, by)?)?;
+    let author = author(d, conversation, by)?;
+    match private {
+        true => validate::staff(d, by)?,
+        false => message::may_post(d, conversation, &author)?,
+    }
     validate::name("file name", name)?;
     if bytes == 0 {
         return Err(validate::invalid("file", "must not be empty"));
@@ -38,6 +43,7 @@ pub(crate) fn begin(
         by: by.clone(),
         name: name.to_owned(),
         bytes,
+        private,
         received: 0,
         at_ms: d.at_ms,
     };
@@ -103,9 +109,17 @@ pub(crate) fn finish(
         name: upload.name.clone(),
         media_type: media_type.clone(),
         bytes,
+        private: upload.private,
     };
     let staff_only = !said.for_customer();
-    let receipt = message::post(d, conversation, said)?;
+    let receipt = match upload.private {
+        // Like a note, it is not a reply and restarts no timer.
+        true => Receipt {
+            seq: Some(d.entry(conversation, said)?),
+            ..d.receipt_for(conversation)
+        },
+        false => message::post(d, conversation, said)?,
+    };
     if let Some(seq) = receipt.seq {
         // A file that directly follows an automatic reply by the same author is an attachment of that reply.
         let before = (seq - 1, by);

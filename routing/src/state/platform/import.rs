@@ -190,6 +190,8 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
         ..new_conversation_row(d, &new)
     };
     row.offers.last_agent = summary.agent;
+    row.service.assignee = summary.agent;
+    row.tracking.updated_at_ms = closed_at_ms;
     row.notes.disposition = summary.disposition.clone().map(Arc::new);
     // Otherwise a channel would forward the replies as unread once the conversation is restored.
     row.notes

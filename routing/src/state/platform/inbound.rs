@@ -16,7 +16,7 @@ use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
-use crate::state::conversation::{close, eviction, message};
+use crate::state::conversation::{close, eviction, merge, message};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
@@ -54,6 +54,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     };
     let beside: Vec<ConversationId> = d.base().conversations_of_external(came.from).collect();
     if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
+        // The message may have been passed on after a merge, and its attachments must follow it.
+        let id = merge::destination(d, id)?.filter(has_it).unwrap_or(id);
         return Ok(Receipt {
             repeated: true,
             ..d.receipt_for(id)
@@ -63,6 +65,9 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let customer = who.customer;
     // Anyone can claim an unverified address, so it joins only a conversation whose ID it knows.
     let is_verified = came.claim.is_none_or(|claim| claim.source.is_verified());
+    if let Some(receipt) = forward(d, thread, &who, came, by_program)? {
+        return Ok(receipt);
+    }
     let place = match thread {
         Some(thread) => Some(thread),
         // An email that is not a reply to one of ours is about a different topic.
@@ -76,6 +81,9 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             author: author.clone(),
             body: came.body.clone(),
         };
+        if !by_program && d.conversation(id)?.triage().snooze.is_some() {
+            merge::demand_attention(d, id)?;
+        }
         let receipt = message::post(d, id, said)?;
         record_inbound(d, id, came, (customer, author), receipt.seq, by_program)?;
         return Ok(receipt);
@@ -95,7 +103,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         row.is_ok_and(|row| {
             let is_about_it = match &answered {
                 Some(answered) => row.attributes.get(IN_REPLY_TO) == Some(answered),
-                None => is_verified && who.attributes.get(SUBJECT) == row.attributes.get(SUBJECT),
+                None => is_verified && has_same_subject(row, &who),
             };
             *row.channel == *who.channel && (row.open() || came.continues_recent) && is_about_it
         }) && continues_recent(id)
@@ -118,12 +126,23 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             let is_full = start::check_customer_limits(d, &who).is_err();
             theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
         });
+    // Without a thread, another customer's message may be about anything, and needs an answer of its own.
+    let target = place.map(|id| merge::destination(d, id)).transpose()?.flatten();
+    if target.as_ref().is_some_and(is_own)
+        && let Some(receipt) = forward(d, place, &who, came, by_program)?
+    {
+        return Ok(receipt);
+    }
     let is_automatic = place.is_some() && by_program;
     let receipt = match place {
         Some(id) => {
             // Set the message's attributes, such as its subject and whether it is automated, before an agent or bot
             // sees it.
-            let said = who.attributes.iter();
+            let keeps_subject = d.conversation(id)?.triage().original_topic.is_some();
+            let said = who
+                .attributes
+                .iter()
+                .filter(|(name, _)| !(keeps_subject && *name == SUBJECT));
             let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
             // If the attributes exceed a limit, drop them but still accept the message.
             _ = message::update_attributes(d, id, &said, message::AttributeSource::Client);
@@ -173,6 +192,57 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     });
     record_inbound(d, id, came, (customer, Author::Customer), receipt.seq, by_program)?;
     Ok(receipt)
+}
+
+/// Returns whether a message has the conversation's subject, or the one that it had before staff edited it.
+fn has_same_subject(row: &Conversation, who: &NewConversation<'_>) -> bool {
+    let subject = who.attributes.get(SUBJECT);
+    // Messaging services have no subjects, so one that the conversation got elsewhere does not tell topics apart.
+    (subject.is_none() && who.channel.0 != EMAIL)
+        || subject == row.attributes.get(SUBJECT)
+        || row.triage().original_topic == Some(eviction::topic(who.channel, subject))
+}
+
+/// Passes a reply to the merged conversation `source` on to its target. Returns `None` if there is no such target.
+///
+/// Unless the sender is the target's own customer, only staff see the message. The target keeps its reply address.
+fn forward(
+    d: &mut Draft<'_>,
+    source: Option<ConversationId>,
+    who: &NewConversation<'_>,
+    came: &Received<'_>,
+    by_program: bool,
+) -> Result<Option<Receipt>, Rejection> {
+    let Some(source) = source else { return Ok(None) };
+    let Some(target) = merge::destination(d, source)? else {
+        return Ok(None);
+    };
+    let author = if is_from_customer(d.conversation(target)?, who.customer, came) {
+        if !by_program {
+            // A customer who writes by email may no longer be reading the chat.
+            d.conversation_mut(target)?
+                .update_delivery(|delivery| _ = delivery.reach.get_or_insert_with(|| came.from.clone()));
+        }
+        // This attribute prevents mail loops. As for any reply, exceeding a limit does not reject the message.
+        let automatic = [(AUTOMATIC.to_owned(), who.attributes.get(AUTOMATIC).cloned())].into();
+        _ = message::update_attributes(d, target, &automatic, message::AttributeSource::Client);
+        Author::Customer
+    } else {
+        merge::demand_attention(d, target)?;
+        Author::ThirdParty {
+            address: came.from.address.to_string(),
+        }
+    };
+    let said = EntryKind::Message {
+        author: author.clone(),
+        body: came.body.clone(),
+    };
+    let receipt = message::post(d, target, said)?;
+    record_inbound(d, target, came, (who.customer, author), receipt.seq, by_program)?;
+    // A redelivery finds the source first.
+    d.conversation_mut(source)?
+        .update_delivery(|delivery| push_bounded(&mut delivery.received, came.provider));
+    Ok(Some(receipt))
 }
 
 /// Returns the customer's newest evicted conversation that their message may reopen. `answered` is the ID of somebody

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::outbox;
 use crate::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
-use crate::command::{Body, Value};
+use crate::command::{Body, Principal, Value};
 use crate::event::{Event, Receipt};
 use crate::ids::{Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::state::conversation::message;
 use crate::state::conversation::start::{self, NewConversation};
+use crate::state::conversation::{assignment, asynchronous, message};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
 use crate::state::validate;
@@ -75,8 +75,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     })
 }
 
-/// Starts a conversation that staff initiate on an external channel, such as email. It is queued for an agent like any
-/// other, but is accepted even if the queue is closed or full.
+/// Starts a conversation that staff initiate on an external channel, such as email. An agent who starts it becomes its
+/// assignee. Otherwise it is queued, even if the queue is closed or full.
 pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt, Rejection> {
     let who = NewConversation {
         id: start.conversation,
@@ -98,7 +98,15 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
     }
     // The customer is not waiting in a live chat, so accept the conversation even if the queue is closed or full.
     d.asynchronous = true;
-    start::begin(d, who, start.message.as_ref())
+    let receipt = start::begin(d, who, start.message.as_ref())?;
+    if let Some(&Principal::Agent(agent)) = d.by()
+        && start.schedule.is_none()
+        && asynchronous::is_person(d, agent)
+        && d.conversation(start.conversation)?.open()
+    {
+        assignment::force(d, start.conversation, agent, "started the conversation".to_owned())?;
+    }
+    Ok(receipt)
 }
 
 impl crate::state::Tenant {

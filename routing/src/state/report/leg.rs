@@ -16,6 +16,9 @@ pub(crate) struct Leg {
     /// current total gives this conversation's share of the agent's time since then.
     pub attention_then: u64,
     pub crowd_then_ms: u64,
+    pub offline_then_ms: u64,
+    /// The time that is not handle time: the agent was offline, or asynchronous work was pending or snoozed.
+    pub excluded_ms: u64,
     pub talk_ms: u64,
     pub hold_ms: u64,
     pub wrap_ms: u64,
@@ -49,26 +52,31 @@ fn owner(row: Option<&Conversation>) -> Option<(AgentId, Millis)> {
 }
 
 impl Leg {
-    /// Adds the time up to `at_ms` to the assignment's totals. `was` is the conversation's lifecycle stage during that
-    /// time.
-    fn settle(&mut self, was: &Stage, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
+    /// Adds the time up to `at_ms` to the assignment's totals. `was` is the conversation during that time.
+    fn settle(&mut self, was: &Conversation, at_ms: Millis, (attention, crowd_ms, offline_ms): (u64, u64, u64)) {
         let span_ms = at_ms.saturating_sub(self.at_ms);
-        match was {
-            Stage::Assigned { .. } => self.talk_ms += span_ms,
+        match was.stage {
+            Stage::Assigned { .. } => {
+                let absent_ms = offline_ms.saturating_sub(self.offline_then_ms).min(span_ms);
+                self.talk_ms += span_ms - absent_ms;
+                self.excluded_ms += absent_ms;
+            }
             Stage::WrapUp { .. } => self.wrap_ms += span_ms,
+            _ if was.can_wait() => self.excluded_ms += span_ms,
             _ => self.hold_ms += span_ms,
         }
-        if !matches!(was, Stage::Paused { .. }) {
+        if !matches!(was.stage, Stage::Paused { .. }) {
             self.attention += attention.saturating_sub(self.attention_then);
             self.crowd_ms += crowd_ms.saturating_sub(self.crowd_then_ms);
         }
-        self.continue_leg(at_ms, (attention, crowd_ms));
+        self.continue_leg(at_ms, (attention, crowd_ms, offline_ms));
     }
 
-    fn continue_leg(&mut self, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
+    fn continue_leg(&mut self, at_ms: Millis, (attention, crowd_ms, offline_ms): (u64, u64, u64)) {
         self.at_ms = at_ms;
         self.attention_then = attention;
         self.crowd_then_ms = crowd_ms;
+        self.offline_then_ms = offline_ms;
     }
 
     pub(crate) fn all_ms(&self) -> u64 {
@@ -81,18 +89,22 @@ impl ReportFold<'_> {
     /// changed.
     pub(super) fn leg(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
         let (was, is) = (owner(before), owner(after.as_deref()));
-        let mut leg = None;
+        let (mut leg, mut excluded_ms) = (None, 0);
         if let (Some(row), Some((agent, _))) = (before, was) {
             let mut so_far = row.leg.as_deref().cloned().unwrap_or_default();
-            so_far.settle(&row.stage, self.at_ms, self.clocks(agent));
+            so_far.settle(row, self.at_ms, self.clocks(agent));
             if was == is {
                 leg = Some(so_far);
             } else {
                 let end = self.end_of(row, is.map(|(agent, _)| agent));
                 self.end_leg(row, agent, &so_far, end);
+                excluded_ms = so_far.excluded_ms;
             }
         }
         let Some(after) = after else { return };
+        if excluded_ms > 0 {
+            after.service.served_ms = after.service.served_ms.saturating_sub(excluded_ms);
+        }
         if let (None, Some((agent, _))) = (&leg, is) {
             let mut new = Leg::default();
             new.continue_leg(self.at_ms, self.clocks(agent));
@@ -146,6 +158,10 @@ impl ReportFold<'_> {
                 metrics.handle_times.record(leg.all_ms());
             }
         });
+        // An email can stay open for days, which would distort the wait estimates for chats in the same queue.
+        if row.can_wait() {
+            return;
+        }
         // The leg used the agent's capacity for this long, however it ended.
         self.learn_slot(row, leg);
         if done {

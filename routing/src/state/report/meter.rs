@@ -32,6 +32,8 @@ pub(crate) struct Meter {
     pub attention: u64,
     /// The agent's number of concurrent conversations integrated over time, in conversation-milliseconds.
     pub crowd_ms: u64,
+    /// A running total of the time for which the agent was offline with assigned conversations, in milliseconds.
+    pub offline_ms: u64,
 }
 
 impl Meter {
@@ -54,8 +56,11 @@ impl Meter {
     /// Adds a period of `span_ms` milliseconds to an agent's totals in `time`. The agent's current status and load
     /// determine which totals increase, such as available, handling or idle time.
     pub(crate) fn time(&self, span_ms: u64, time: &mut AgentTime) {
+        if !self.signed_in {
+            return;
+        }
         let if_so = |so: bool| if so { span_ms } else { 0 };
-        time.signed_in_ms += if_so(self.signed_in);
+        time.signed_in_ms += span_ms;
         time.available_ms += if_so(self.available);
         time.handling_ms += if_so(self.held > 0);
         time.idle_ms += if_so(self.held == 0 && self.available);
@@ -102,7 +107,9 @@ impl ReportFold<'_> {
             from_ms = to_ms;
         }
         let span_ms = self.at_ms.saturating_sub(meter.at_ms).min(longest_ms);
-        if let Some(share) = (span_ms.saturating_mul(ATTENTION_ONE)).checked_div(u64::from(meter.held)) {
+        if !meter.signed_in {
+            meter.offline_ms = meter.offline_ms.saturating_add(self.at_ms.saturating_sub(meter.at_ms));
+        } else if let Some(share) = (span_ms.saturating_mul(ATTENTION_ONE)).checked_div(u64::from(meter.held)) {
             meter.attention = meter.attention.saturating_add(share);
             meter.crowd_ms = (meter.crowd_ms).saturating_add(span_ms.saturating_mul(u64::from(meter.held)));
         }
@@ -113,7 +120,7 @@ impl ReportFold<'_> {
     }
 
     fn book_time(&mut self, quarter_ms: Millis, agent: AgentId, meter: &Meter, span_ms: u64) {
-        if meter.over() {
+        if !meter.signed_in {
             return;
         }
         self.book(quarter_ms, Subject::Time { agent }, |row| {
@@ -121,12 +128,11 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Returns an agent's running totals `(attention, crowd_ms)`, or zeros if their time is not being tracked. The
-    /// first is elapsed time divided by the number of concurrent conversations, and the second is elapsed time
-    /// multiplied by it. See [`Meter`].
-    pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64) {
+    /// Returns the running totals `(attention, crowd_ms, offline_ms)` of an agent's [`Meter`], or zeros if their time is
+    /// not being tracked.
+    pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64, u64) {
         let meter = self.report.meters.get(&agent);
-        meter.map_or((0, 0), |meter| (meter.attention, meter.crowd_ms))
+        meter.map_or((0, 0, 0), |meter| (meter.attention, meter.crowd_ms, meter.offline_ms))
     }
 
     /// Updates the conversation counts of the agents who started or stopped working on a conversation.

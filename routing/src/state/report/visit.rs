@@ -17,7 +17,7 @@ impl ReportFold<'_> {
             let subject = Subject::Queue { queue, channel };
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }
-        if after.open() && before.is_some_and(|before| !before.open()) {
+        if after.open() && !after.has_agent_reply() && before.is_some_and(|before| !before.open()) {
             self.mark(after, Mark::Contacted);
         }
         self.batch(before, after);

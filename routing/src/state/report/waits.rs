@@ -216,6 +216,12 @@ impl ReportFold<'_> {
     /// Starts measuring the wait for a first reply if the conversation has just entered a queue or moved to a different
     /// one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
+        // Staff reopened or moved an answered conversation, so the customer is not waiting for a first reply.
+        let is_continued =
+            |before: &Conversation| !before.open() || (row.owner().is_some() && before.epoch == row.epoch);
+        if row.has_agent_reply() && waits.queue.is_none() && before.is_some_and(is_continued) {
+            return;
+        }
         let now = WaitMark {
             at_ms: self.at_ms,
             rested_ms: row.queueing().excluded_ms,
@@ -251,7 +257,8 @@ impl ReportFold<'_> {
     fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) -> Option<FirstWait> {
         let mut finished = None;
         let (met_ms, target_ms) = (
-            row.stage.assigned_at_ms().unwrap_or(self.at_ms),
+            // A snooze after the assignment must not shorten the wait before it.
+            (row.stage.assigned_at_ms()).map_or(self.at_ms, |at_ms| at_ms.saturating_add(row.service.snoozed_ms)),
             self.target_ms(row.queue),
         );
         for (of, wait) in [

@@ -55,9 +55,11 @@ pub(crate) struct Agent {
     pub agent_seq: u64,
     /// The number of offers that have timed out since the agent last responded to one.
     pub timeouts_in_a_row: u8,
-    /// Whether the agent's capacity was lowered below their current load. The agent gets no new work until their load
-    /// is within capacity again.
+    /// Whether the agent's capacity was lowered below their current load, or was waived. The agent gets no new work
+    /// until their load is within capacity again.
     pub over_capacity: bool,
+    /// Whether the agent's account is disabled, in which case no conversation waits for them.
+    pub disabled: bool,
     /// The time when the agent signed in. It starts the warm-up period, during which their capacity increases
     /// gradually.
     pub signed_in_at_ms: Millis,
@@ -93,6 +95,7 @@ impl Agent {
             agent_seq: 0,
             timeouts_in_a_row: 0,
             over_capacity: false,
+            disabled: false,
             signed_in_at_ms: 0,
             recent: Vec::new(),
             handled_today: 0,

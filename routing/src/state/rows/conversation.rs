@@ -4,6 +4,7 @@
 mod parts;
 pub(crate) mod record;
 mod tracking;
+mod triage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,9 @@ use thin_vec::ThinVec;
 
 use self::parts::{Annotations, Offers, Service};
 pub(crate) use self::parts::{FirstWait, OfferTerms, RoutingRequirements, WaitEnd};
-use self::tracking::Tracking;
+pub(crate) use self::tracking::Tracking;
+pub(crate) use self::triage::Snooze;
+use self::triage::Triage;
 use super::interned::Interned;
 use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
@@ -73,6 +76,7 @@ pub(crate) enum Alarm {
     Scheduled,
     InvitationEnd(AgentId),
     DeliveryDeadline,
+    AssigneeAbsent,
 }
 
 /// Rarely used fields of a conversation, which are boxed to keep its row small.
@@ -94,6 +98,8 @@ pub(crate) struct ConversationExtras {
     pub promised: bool,
     /// Tags, mentions, external participants and other feature state.
     pub features: Features,
+    /// The team, snooze, merges and other fields that staff set.
+    pub triage: SparseBox<Triage>,
 }
 
 impl Stage {
@@ -158,9 +164,9 @@ impl Stage {
             Self::Offered { .. } => matches!(alarm, OfferDeadline | PreferenceEnd | ExclusionEnd),
             Self::Assigned { .. } => matches!(
                 alarm,
-                NoReply | ExclusionEnd | IdlePause | SilentAbandon | InvitationEnd(_)
+                NoReply | ExclusionEnd | IdlePause | SilentAbandon | InvitationEnd(_) | AssigneeAbsent
             ),
-            Self::Paused { .. } => matches!(alarm, ExclusionEnd | InvitationEnd(_)),
+            Self::Paused { .. } => matches!(alarm, ExclusionEnd | InvitationEnd(_) | Alarm::Scheduled),
             Self::Scheduled => matches!(alarm, Alarm::Scheduled | ExclusionEnd),
             Self::WrapUp { .. } => matches!(alarm, WrapUpEnd),
             Self::Closed { .. } => matches!(alarm, Archive),
@@ -246,7 +252,7 @@ pub(crate) struct Conversation {
     pub returns: bool,
     /// Reporting measurements for the current agent's assignment, or `None` if the conversation is unassigned.
     pub leg: Option<Box<Leg>>,
-    pub tracking: Option<Box<Tracking>>,
+    pub tracking: Box<Tracking>,
 }
 
 // With the reference counts of its `Arc`, a row fills the allocator's 320-byte size class. The next class is 384 bytes,
@@ -258,6 +264,7 @@ impl Conversation {
     pub(crate) fn append(&mut self, kind: EntryKind, at_ms: Millis) -> Entry {
         let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
         self.last_seq = seq;
+        self.tracking.updated_at_ms = at_ms;
         if kind.for_customer() {
             self.last_seq_for_customer = seq;
         }
@@ -300,6 +307,7 @@ impl Conversation {
             Alarm::AbandonHold => Timer::AbandonHold { conversation },
             Alarm::PreferenceEnd => Timer::PreferenceEnd { conversation },
             Alarm::ExclusionEnd => Timer::ExclusionEnd { conversation },
+            Alarm::AssigneeAbsent => Timer::AssigneeAbsent { conversation },
             Alarm::Archive => Timer::Archive { conversation },
             Alarm::DeliveryDeadline => Timer::DeliveryDeadline { conversation },
             Alarm::Relaxation(step) => Timer::Relaxation { conversation, step },
@@ -401,6 +409,7 @@ impl Conversation {
             selectors: self.needs.selectors.clone(),
             offers: self.epoch.0,
             awaits_opening: self.awaits_opening(),
+            awaits_pick: self.queueing().awaits_pick,
             skipped_agent: self.queueing().skipped_agent,
         })
     }
@@ -450,6 +459,19 @@ impl Conversation {
             ended_at_ms: self.service.ended_at_ms,
             outcome: self.service.outcome,
             served_ms: self.service.served_ms,
+            number: self.tracking.number,
+            status: self.status(),
+            customer_phase: self.customer_phase(),
+            assignee: self.assignee(),
+            team: self.triage().team.clone(),
+            live: self.is_live(),
+            spam: self.triage().spam,
+            merged_into: self.triage().merged_into,
+            merged: self.triage().merged.iter().copied().collect(),
+            updated_at_ms: self.tracking.updated_at_ms,
+            awaiting_reply: self.awaiting_reply,
+            snoozed_until_ms: self.alarm(Alarm::Scheduled),
+            undo_by: self.undo_by(),
         }
     }
 
@@ -557,6 +579,10 @@ impl Conversation {
             || self.notes.disposition != before.notes.disposition
             || self.offers.also_offered != before.offers.also_offered
             || self.relaxed != before.relaxed
+            || self.status() != before.status()
+            || self.assignee() != before.assignee()
+            || self.is_live() != before.is_live()
+            || self.alarm(Alarm::Scheduled) != before.alarm(Alarm::Scheduled)
             || self.extras != before.extras
             || !Arc::ptr_eq(&self.attributes, &before.attributes)
             || !Arc::ptr_eq(&self.customer, &before.customer)

@@ -10,6 +10,7 @@ use super::tenant::Tenant;
 use crate::command::Reader;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::limits;
+use crate::settings::AbsentAssignee;
 use crate::state::report::WaitingClass;
 use crate::view::Presence;
 use crate::violation::{Violation, bounded, follows, holds};
@@ -31,6 +32,7 @@ impl Tenant {
                 })?;
                 self.check_owner(row)?;
                 self.check_participants(row)?;
+                self.check_triage(row)?;
                 check_alarms(row)?;
                 check_cursors(row)?;
                 check_relaxed(row)?;
@@ -85,7 +87,8 @@ impl Tenant {
         };
         check_capacity(agent, owner)?;
         let fit = match row.stage {
-            Stage::Offered { .. } => owner.presence == Presence::Available,
+            Stage::Offered { .. } => owner.presence == Presence::Available && row.is_live(),
+            Stage::Assigned { .. } if row.can_wait() && !owner.settings.is_bot() => true,
             Stage::Assigned { .. } | Stage::WrapUp { .. } => owner.presence != Presence::Offline,
             _ => true,
         };
@@ -96,6 +99,44 @@ impl Tenant {
                 owner.presence
             )
         })
+    }
+
+    /// Checks a conversation's number, snooze and merges, and that it follows its queue's rules for asynchronous work.
+    fn check_triage(&self, row: &Conversation) -> Result<(), Violation> {
+        let (id, triage) = (row.id, row.triage());
+        holds(
+            'E',
+            (1..=self.stored.last_number).contains(&row.tracking.number),
+            || format!("{id} has a number that was never issued"),
+        )?;
+        holds(
+            'C',
+            !(row.open() && (triage.spam || triage.merged_into.is_some())),
+            || format!("{id} is open although it is spam or merged"),
+        )?;
+        let wakes = row.alarm(Alarm::Scheduled).is_some();
+        let is_consistent = match triage.snooze {
+            Some(_) => wakes,
+            None => !wakes || row.stage == Stage::Scheduled,
+        };
+        holds('I', is_consistent, || {
+            format!("{id} has a snooze and an alarm that do not match")
+        })?;
+        let settings = row
+            .queue
+            .and_then(|queue| self.stored.queues.get(&queue))
+            .map(|queue| &queue.settings);
+        let awaits_pick = row.in_queue() && !row.is_live() && settings.is_some_and(|settings| settings.pick_only);
+        holds('H', awaits_pick == row.queueing().awaits_pick, || {
+            format!("{id} does not follow its queue's `pick_only`")
+        })?;
+        let owner = row.stage.occupies().and_then(|agent| self.stored.agents.get(&agent));
+        let expires = owner.is_some_and(|owner| owner.presence == Presence::Offline)
+            && settings.is_some_and(|settings| matches!(settings.absent_assignee, AbsentAssignee::RequeueAfterMs(_)));
+        holds('I', expires == row.alarm(Alarm::AssigneeAbsent).is_some(), || {
+            format!("{id} does not follow its queue's `absent_assignee`")
+        })?;
+        bounded("merged conversations", triage.merged.len(), limits::MERGED_MAX)
     }
 
     /// Checks that each participant and invited agent is permitted in their role and appears only once.
@@ -300,7 +341,7 @@ impl Tenant {
     }
 }
 
-/// Checks that an agent's load is within their capacity, unless the capacity was lowered.
+/// Checks that an agent's load is within their capacity, unless the capacity was lowered or waived.
 fn check_capacity(id: AgentId, agent: &Agent) -> Result<(), Violation> {
     holds('D', agent.fits() || agent.over_capacity, || {
         format!("{id} has a load of {:?}, which exceeds its capacity", agent.load)

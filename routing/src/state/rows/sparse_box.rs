@@ -35,6 +35,12 @@ impl<T: SharedDefault> SparseBox<T> {
     }
 }
 
+impl<T: SharedDefault> Default for SparseBox<T> {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
+}
+
 impl<T: SharedDefault> Deref for SparseBox<T> {
     type Target = T;
 

@@ -16,11 +16,12 @@ use crate::event::{AgentItem, ClosedConversation, ConversationView};
 use crate::feed::FeedCount;
 use crate::files::Upload;
 use crate::holds::{Hold, HoldTarget};
-use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName};
+use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName, ViewId};
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::quotas::StateQuotas;
 use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
+use crate::saved_views::SavedView;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
 use crate::state::platform::resources::Resource;
@@ -63,6 +64,8 @@ pub(crate) struct TenantRows {
     pub arrivals: u64,
     /// The number of import batches that have been applied.
     pub imports: u64,
+    /// The number of the newest conversation.
+    pub last_number: u64,
     /// The time of the next cleanup of expired idempotency records, if one is scheduled. These records hold the results
     /// of clients' recent commands.
     pub expire_at_ms: Option<Millis>,
@@ -86,6 +89,8 @@ pub(crate) struct TenantRows {
     /// The most recently deleted files, oldest first.
     pub deleted_files: Arc<VecDeque<FileId>>,
     pub quotas: StateQuotas,
+    /// The saved views, by owner and ID. A shared view has no owner.
+    pub saved_views: ChunkedMap<(Option<AgentId>, ViewId), SavedView>,
     /// Each agent's unread mentions, oldest first.
     pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     /// The earliest time at which the next outbound campaign message may be sent, keyed by the queue that receives the

@@ -21,7 +21,11 @@ const ATTEMPTS: usize = 3;
 pub(super) fn may_reopen(command: &Command) -> bool {
     match command {
         Command::PostMessage { author, .. } => *author == Author::Customer,
-        Command::Reopen { .. } | Command::ReceiveMessage { .. } | Command::FinishFile { .. } => true,
+        Command::Reopen { .. }
+        | Command::UpdateConversation { .. }
+        | Command::MergeConversations { .. }
+        | Command::ReceiveMessage { .. }
+        | Command::FinishFile { .. } => true,
         _ => false,
     }
 }

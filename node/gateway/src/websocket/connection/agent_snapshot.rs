@@ -59,7 +59,8 @@ impl Connection {
                 followed.ends_at = followed.ends_at.or(ends_at);
             }
         }
-        for view in mine {
+        // An agent can have many pending and snoozed emails. Each is followed again when it wakes.
+        for view in mine.into_iter().filter(|view| view.live || view.phase != Phase::Paused) {
             self.follow(view.conversation, None, true, Some(Arc::new(view.clone())));
         }
     }
@@ -89,7 +90,18 @@ impl Connection {
                 AgentItemKind::Unassigned { conversation, .. }
                     if !self.caller.identity.has(Permission::ConversationsRead) =>
                 {
-                    self.drop_following(*conversation);
+                    match self
+                        .conversations
+                        .get_mut(conversation)
+                        .filter(|followed| !followed.by_assignment)
+                    {
+                        // The agent may still see it in their queue.
+                        Some(followed) => {
+                            followed.cursor.invalidate_visibility();
+                            self.resync(*conversation);
+                        }
+                        None => self.drop_following(*conversation),
+                    }
                 }
                 _ => {}
             }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::commands;
+use engine::subscriptions::watchers::EVERYTHING_CHANGED;
 use engine::subscriptions::{ListenAs, Push};
 use protocol::access::IdentityKind;
 use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
@@ -112,7 +113,9 @@ impl Connection {
                     format!("cannot subscribe from cursor {cursor}: the conversation's last entry is number {last}");
                 return Err(Problem::bad_request("cursor_ahead", detail));
             }
-            if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
+            // Assigned conversations do not count, or a large backlog would keep an agent from opening any other.
+            let requested = self.conversations.values().filter(|followed| !followed.by_assignment);
+            if requested.count() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
                 let detail = format!("a WebSocket connection can subscribe to at most {FOLLOWED_MAX} conversations");
                 return Err(Problem::bad_request("too_many_subscriptions", detail));
             }
@@ -255,6 +258,11 @@ impl Connection {
                     });
                 }
             }
+            Push::Viewing(conversation, agent, activity) => self.on_viewing(conversation, agent, activity, out),
+            Push::InboxChanged {
+                conversations,
+                settings,
+            } => self.on_inbox_changed(conversations, settings, out),
             Push::Signal(conversation, from, signal) => self.on_signal(conversation, from, &signal, out),
             Push::AgentItem(item) => {
                 let items = self
@@ -276,6 +284,9 @@ impl Connection {
 
     /// Schedules a catch-up read for every subscription. Call this when live updates may have been lost.
     pub(in crate::websocket) fn resync_all(&mut self) {
+        if let Some(watch) = &self.inbox_watch {
+            watch.put(EVERYTHING_CHANGED);
+        }
         let all: Vec<_> = self.conversations.keys().copied().collect();
         all.into_iter().for_each(|conversation| self.resync(conversation));
         if let Some(agent) = &mut self.agent {

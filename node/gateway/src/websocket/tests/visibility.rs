@@ -7,6 +7,7 @@ use protocol::access::Viewer;
 use protocol::frames::TranscriptEntry;
 use routing::command::{Author, Body, Command, Principal, Reader, Role};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::helpdesk::{Editor, Update};
 use routing::ids::{AgentId, ConversationId, Epoch};
 use serde_json::{Value, json};
 
@@ -121,9 +122,24 @@ async fn losing_access_stops_entries_and_sends_following_ended() {
     assert!(got.iter().all(|frame| frame["type"] != "following_ended"));
 }
 
+/// Returns the command that removes the assignee, who would otherwise keep access to a closed conversation.
+fn unassign(conversation: ConversationId) -> Command {
+    Command::UpdateConversation {
+        conversation,
+        editor: Editor {
+            by: Principal::Agent(SUPERVISOR),
+            supervising: true,
+        },
+        update: Box::new(Update {
+            assignee: Some(None),
+            ..Update::default()
+        }),
+    }
+}
+
 #[tokio::test]
-async fn assignee_sees_close_but_no_later_entries() {
-    let (_world, node) = company(1).await;
+async fn former_assignee_sees_close_but_no_later_entries() {
+    let (world, node) = company(1).await;
     let (mut ann, conversation) = ann(node).await;
     let mut owner = Person::come(node, "agent:1").await;
     let epoch = owner.serves().await["epoch"].clone();
@@ -136,6 +152,7 @@ async fn assignee_sees_close_but_no_later_entries() {
     owner
         .does(json!({"type": "finish_wrap_up", "conversation": conversation, "epoch": epoch}))
         .await;
+    world.set(unassign(world.view(&conversation).conversation));
     ann.does(json!({"type": "rate", "conversation": conversation, "rating": 1, "comment": "slow"}))
         .await;
     owner.raw.send(json!({"v": 1, "type": "sign_out", "number": 9})).await;
@@ -179,6 +196,7 @@ async fn brief_assignee_sees_messages_before_close() {
             epoch,
             disposition: None,
         },
+        unassign(id),
     ]);
     let got = owner.raw.until(|frame| frame["type"] == "following_ended").await;
     let said = got.iter().position(|frame| frame["content"]["body"]["text"] == text);
@@ -237,6 +255,7 @@ async fn stale_view_does_not_unsubscribe_assignee() {
     // The first view is visibly outdated. The second has the current version, so only a read can disprove it.
     let same_age = ConversationView {
         agent: Some(AgentId(1)),
+        assignee: Some(AgentId(1)),
         ..world.view(&conversation)
     };
     for (late, text) in [(before, "still there?"), (same_age, "and now?")] {

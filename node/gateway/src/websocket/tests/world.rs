@@ -13,9 +13,11 @@ use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, 
 use engine::service::auth::SignedBy;
 use engine::service::commands::Start;
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::watchers::InboxWatchers;
 use engine::subscriptions::{ListenAs, Push};
 use parking_lot::Mutex;
 use protocol::access::{Identity, IdentityKind, RightsVersion, built_in_role};
+use protocol::inbox::ViewerActivity;
 use rand::Rng;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
@@ -298,12 +300,21 @@ impl World {
                 estimate: inner.manager.estimate(of.conversation),
             })
         };
+        let changes = |since: &query::InboxChanges| {
+            let position = query::InboxPosition::of(tenant);
+            query::InboxDelta {
+                position,
+                conversations: since.after != Some(position),
+                settings: since.after.is_none(),
+            }
+        };
         query
             .answer_with(|one: &query::Conversation| tenant.conversation(one.0))
             .or_else(|| query.answer_with(conversations))
             .or_else(|| query.answer_with(entries))
             .or_else(|| query.answer_with(queues))
             .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(changes))
             .or_else(|| query.answer_with(|_: &query::Contact| None))
             .or_else(|| query.answer_with(|events: &query::AgentEvents| events.read(tenant)))
             .or_else(|| query.answer_with(|search: &query::SearchAgents| search.read(tenant)))
@@ -391,6 +402,7 @@ pub(super) struct Node {
     world: Arc<World>,
     number: u64,
     urls: Vec<String>,
+    inbox_watchers: InboxWatchers,
 }
 
 #[async_trait]
@@ -553,6 +565,18 @@ impl GatewayBackend for Node {
         }
     }
 
+    fn viewing(&self, _: TenantId, conversation: ConversationId, agent: AgentId, activity: ViewerActivity) {
+        let push = Push::Viewing(conversation, agent, activity);
+        self.world
+            .inner
+            .lock()
+            .push_to_followers(What::Conversation(conversation), &push);
+    }
+
+    fn inbox_watchers(&self) -> InboxWatchers {
+        self.inbox_watchers.clone()
+    }
+
     fn draining(&self) -> bool {
         false
     }
@@ -588,6 +612,7 @@ pub(super) async fn serve_behind(
         world: Arc::clone(world),
         number,
         urls: Vec::new(),
+        inbox_watchers: InboxWatchers::default(),
     };
     let app = router(Arc::new(node), settings);
     tokio::spawn(listener::serve(listener, app, limits, CancellationToken::new()));

@@ -41,8 +41,10 @@ impl ClientFrame {
             | Self::Unfollow { .. }
             | Self::Read { .. }
             | Self::Typing { .. }
+            | Self::Viewing { .. }
             | Self::Signal { .. }
             | Self::Targets(_)
+            | Self::WatchInbox {}
             | Self::Ping {}
             | Self::Pong {} => None,
         }
@@ -95,6 +97,7 @@ impl ClientFrame {
             | Self::Note { conversation, .. }
             | Self::Read { conversation, .. }
             | Self::Typing { conversation, .. }
+            | Self::Viewing { conversation, .. }
             | Self::Signal { conversation, .. }
             | Self::Close { conversation, .. }
             | Self::Reopen { conversation, .. }
@@ -124,6 +127,7 @@ impl ClientFrame {
             | Self::SignOut { .. }
             | Self::Presence { .. }
             | Self::Targets(_)
+            | Self::WatchInbox {}
             | Self::Ping {}
             | Self::Pong {} => None,
         }

@@ -28,6 +28,8 @@ requirements! {
     Note = "note" => Action::PostNote.requirement(),
     Read = "read" => Action::MarkRead.requirement(),
     Typing = "typing" => Action::Typing.requirement(),
+    Viewing = "viewing" => Requirement::Staff,
+    WatchInbox = "watch_inbox" => Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]),
     Signal = "signal" => Requirement::customer_or(&[Permission::ConversationsHandle]),
     Close = "close" => Action::Close.requirement(),
     Reopen = "reopen" => Action::Reopen.requirement(),

@@ -10,12 +10,14 @@ use engine::service::backend::Authenticator;
 use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::watchers::InboxWatchers;
 use futures::StreamExt;
 use gateway::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use gateway::websocket::connection::Connection;
 use gateway::websocket::node::authenticate_caller;
 use gateway::websocket::outbound::OutboundQueue;
 use protocol::frames::{ClientEnvelope, Resume};
+use protocol::inbox::ViewerActivity;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -45,18 +47,37 @@ pub(super) fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> V
         "presence" => json!({"presence": {"state": "draining"}}),
         "hello" => json!({"instance": 7}),
         "typing" => json!({"typing": true}),
+        "viewing" => json!({"activity": "replying"}),
         "signal" => json!({"signal": "x"}),
         _ => json!({}),
     };
     frame["type"] = json!(kind);
     let unnumbered = [
-        "hello", "ping", "pong", "follow", "unfollow", "read", "typing", "signal", "targets",
+        "hello",
+        "ping",
+        "pong",
+        "follow",
+        "unfollow",
+        "read",
+        "typing",
+        "signal",
+        "targets",
+        "viewing",
+        "watch_inbox",
     ];
     if !unnumbered.contains(&kind) {
         frame["number"] = json!(0);
     }
     if ![
-        "hello", "ping", "pong", "start", "sign_in", "sign_out", "presence", "targets",
+        "hello",
+        "ping",
+        "pong",
+        "start",
+        "sign_in",
+        "sign_out",
+        "presence",
+        "targets",
+        "watch_inbox",
     ]
     .contains(&kind)
     {
@@ -144,6 +165,12 @@ impl GatewayBackend for Sockets {
     fn signal(&self, _: TenantId, _: ConversationId, _: Reader, _: &str) {}
 
     fn typing(&self, _: TenantId, _: ConversationId, _: Reader, _: bool) {}
+
+    fn viewing(&self, _: TenantId, _: ConversationId, _: AgentId, _: ViewerActivity) {}
+
+    fn inbox_watchers(&self) -> InboxWatchers {
+        InboxWatchers::default()
+    }
 
     fn draining(&self) -> bool {
         false

@@ -21,6 +21,8 @@ use super::principals::Principal;
 
 /// A word in each subject's messages, notes, attributes, file and contact.
 pub(super) const MARKER: &str = "quokka";
+/// A word in the name of each subject's company. Only teams and tenants limit who sees companies.
+pub(super) const COMPANY_MARKER: &str = "numbat";
 
 /// A response extension that proves that the request passed the route layer. The status cannot, because handlers also
 /// refuse requests.
@@ -159,6 +161,12 @@ async fn mark(rig: &TestNode, conversation: &str, epoch: u64, name: &'static str
     rig.call("PATCH", &format!("/v1/contacts/{name}"), &supervisor(), address)
         .await
         .ok();
+    let company = json!({"name": format!("{COMPANY_MARKER} {name}")});
+    let company = rig.post("/v1/companies", &supervisor(), company).await.ok();
+    let membership = json!({"fields": {"company_id": company["company"]}});
+    rig.call("PATCH", &format!("/v1/contacts/{name}"), &supervisor(), membership)
+        .await
+        .ok();
     let upload = rig
         .post(&format!("{path}/files?name={MARKER}.txt"), &token, json!(MARKER))
         .await
@@ -167,6 +175,7 @@ async fn mark(rig: &TestNode, conversation: &str, epoch: u64, name: &'static str
         conversation: conversation.to_owned(),
         epoch,
         customer: name,
+        company: company["company"].as_str().unwrap().to_owned(),
         file: upload["file"].as_str().unwrap().to_owned(),
     }
 }

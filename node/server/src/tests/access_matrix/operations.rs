@@ -23,6 +23,7 @@ pub(super) struct Subject {
     pub conversation: String,
     pub epoch: u64,
     pub customer: &'static str,
+    pub company: String,
     pub file: String,
 }
 
@@ -125,9 +126,11 @@ impl Operation {
                 "tenant" => OWN_TENANT.to_string(),
                 "conversation" => subject.conversation.clone(),
                 "customer" => subject.customer.to_owned(),
+                "company" => subject.company.clone(),
                 "file" => subject.file.clone(),
                 "agent" => AIKO.to_string(),
                 "queue" => QUEUE.to_string(),
+                "view" => routing::ids::ViewId(1).to_string(),
                 "kind" => "canned_response".to_owned(),
                 "name" | "widget" => NAME.to_owned(),
                 "text" => SEARCH_TERM.to_owned(),
@@ -154,9 +157,11 @@ impl Operation {
     fn body(&self, subject: &Subject) -> Option<Value> {
         let content = self.description["requestBody"]["content"].as_object()?;
         // These have rules that their schemas do not express.
-        if self.path.starts_with("/v1/conversations/{conversation}/") || self.path.ends_with("{conversation}/override")
-        {
+        if self.path.starts_with("/v1/conversations/{conversation}") || self.path.ends_with("{conversation}/override") {
             return Some(body_for(self.path, subject.epoch));
+        }
+        if self.path == "/v1/conversations/bulk" {
+            return Some(json!({"conversations": [subject.conversation], "update": {"priority": 9}}));
         }
         // The minimal instance would change nothing.
         if self.path == "/v1/contacts/{customer}" {

@@ -32,6 +32,7 @@ POST files                .                   +         +         -          -  
 POST notes                note                -         +         -          +      +
 POST whispers             whisper             -         +         -          +      -
 PUT read                  read                +         +         -          +      +
+PATCH                     .                   -         +         -          -      +
 PATCH attributes          .                   +         +         -          -      +
 PATCH tags                .                   -         +         -          -      +
 POST external-participants  .                 -         +         -          -      +

@@ -96,6 +96,12 @@ pub(crate) struct Service {
     pub first_wait: Option<FirstWait>,
     /// Whether the conversation has ever ended. The intraday report lists no waits after that.
     pub has_ended: bool,
+    /// The assignee of a conversation that has ended.
+    pub assignee: Option<AgentId>,
+    /// Whether the customer's last message was unanswered when the conversation ended.
+    pub ended_unanswered: bool,
+    /// How long the conversation has been snoozed during the current assignment, in milliseconds.
+    pub snoozed_ms: u64,
 }
 
 /// A customer's finished wait for a first reply.

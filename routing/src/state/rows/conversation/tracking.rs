@@ -1,7 +1,6 @@
 //! The part of a conversation's row that tracks its queueing, its waiting times and the delivery of its messages.
 //!
-//! These fields share one box to keep the row small. The box is dropped when it holds only defaults, so that equal
-//! states serialize to equal bytes.
+//! These fields share one box to keep the row small.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +14,10 @@ use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tracking {
+    /// The conversation's number within its tenant.
+    pub number: u64,
+    /// The time of the last transcript entry or change of a field.
+    pub updated_at_ms: Millis,
     queueing: SparseBox<Queueing>,
     waits: PackedWaits,
     delivery: SparseBox<Delivery>,
@@ -29,6 +32,8 @@ pub(crate) struct Queueing {
     pub pending_queue: Option<QueueId>,
     /// Whether the conversation arrived while its queue was closed. It is not offered before the queue opens.
     pub awaits_opening: bool,
+    /// Whether the conversation is asynchronous and waits in a pick-only queue.
+    pub awaits_pick: bool,
     /// A preferred agent who was skipped because they could not take the conversation in time.
     pub skipped_agent: Option<AgentId>,
     /// The time to deduct from the conversation's wait, in milliseconds. It covers time spent snoozed, closed or
@@ -66,23 +71,29 @@ pub(crate) struct Delivery {
 
 impl_shared_default!(Queueing, Delivery);
 
-static EMPTY: Tracking = Tracking {
-    queueing: SparseBox::DEFAULT,
-    waits: PackedWaits::None,
-    delivery: SparseBox::DEFAULT,
-};
+impl Tracking {
+    pub(crate) fn new(number: u64, at_ms: Millis) -> Self {
+        Self {
+            number,
+            updated_at_ms: at_ms,
+            queueing: SparseBox::DEFAULT,
+            waits: PackedWaits::None,
+            delivery: SparseBox::DEFAULT,
+        }
+    }
+}
 
 impl Conversation {
     pub(crate) fn queueing(&self) -> &Queueing {
-        &self.tracked().queueing
+        &self.tracking.queueing
     }
 
     pub(crate) fn waits(&self) -> &PackedWaits {
-        &self.tracked().waits
+        &self.tracking.waits
     }
 
     pub(crate) fn delivery(&self) -> &Delivery {
-        &self.tracked().delivery
+        &self.tracking.delivery
     }
 
     pub(crate) fn update_queueing(&mut self, change: impl FnOnce(&mut Queueing)) {
@@ -97,15 +108,9 @@ impl Conversation {
         self.update_tracking(|tracking| change(&mut tracking.delivery));
     }
 
-    fn tracked(&self) -> &Tracking {
-        self.tracking.as_deref().unwrap_or(&EMPTY)
-    }
-
     fn update_tracking(&mut self, change: impl FnOnce(&mut Tracking)) {
-        let mut tracking = self.tracking.take().unwrap_or_else(|| Box::new(EMPTY.clone()));
-        change(&mut tracking);
-        tracking.queueing.compact();
-        tracking.delivery.compact();
-        self.tracking = Some(tracking).filter(|tracking| **tracking != EMPTY);
+        change(&mut self.tracking);
+        self.tracking.queueing.compact();
+        self.tracking.delivery.compact();
     }
 }

@@ -1,0 +1,118 @@
+//! Applies one update to many conversations.
+
+use std::collections::BTreeSet;
+
+use axum::extract::State;
+use engine::http::caller::Staff;
+use engine::http::input::JsonBody;
+use engine::service::request_key::RequestKey;
+use engine::service::update::update_conversation;
+use engine::{AppState, Reply};
+use futures::{StreamExt, stream};
+use protocol::update::ConversationUpdate;
+use routing::ids::ConversationId;
+use runtime::metrics;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// The number of updates in flight. They share Raft entries and read barriers.
+const CONCURRENT_UPDATES: usize = 32;
+
+/// Returns the route for bulk updates.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(update_many))
+}
+
+/// A request to apply one update to several conversations.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BulkUpdateRequest {
+    /// The conversations to update. A repeated ID counts once.
+    #[schema(min_items = 1, max_items = 200)]
+    pub conversations: Vec<ConversationId>,
+    /// The change to make to each of them.
+    pub update: ConversationUpdate,
+}
+
+/// The results of a bulk update.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BulkUpdateResponse {
+    /// One result per conversation, in the order of the request.
+    pub results: Vec<BulkUpdateResult>,
+}
+
+/// The result of updating one conversation.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BulkUpdateResult {
+    /// The conversation's ID.
+    pub conversation: ConversationId,
+    /// Whether the update was applied.
+    pub ok: bool,
+    /// The reason for the failure. Absent if `ok` is `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<BulkUpdateError>,
+}
+
+/// The error that updating the conversation alone would have returned.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct BulkUpdateError {
+    /// The stable error code, such as `unknown_conversation`.
+    pub code: String,
+    /// A human-readable description.
+    pub detail: String,
+    /// The delay in milliseconds after which to retry. Absent if the error is permanent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u64>,
+}
+
+impl From<Problem> for BulkUpdateError {
+    fn from(problem: Problem) -> Self {
+        Self {
+            code: problem.code.to_owned(),
+            detail: problem.detail,
+            retry_after_ms: problem.retry_after_ms,
+        }
+    }
+}
+
+/// Updates up to 200 conversations.
+///
+/// Each update is authorized and applied on its own, so the status is 200 even if some fail. To retry, send the same
+/// body with the same `Idempotency-Key`. Updates that were already applied are not applied again.
+///
+/// # Errors
+/// Returns `forbidden` if the caller may not change conversations at all. Other errors are reported per conversation.
+#[utoipa::path(
+    post, path = "/v1/conversations/bulk", tag = "conversations", request_body = BulkUpdateRequest,
+    responses((status = 200, body = BulkUpdateResponse)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")))
+)]
+pub async fn update_many(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    key: RequestKey,
+    JsonBody(BulkUpdateRequest {
+        mut conversations,
+        update,
+    }): JsonBody<BulkUpdateRequest>,
+) -> Reply<BulkUpdateResponse> {
+    let mut seen = BTreeSet::new();
+    conversations.retain(|id| seen.insert(*id));
+    let (state, identity, update) = (&state, &identity, &update);
+    let updates = stream::iter(conversations)
+        .enumerate()
+        .map(|(index, conversation)| async move {
+            let updated = update_conversation(state, identity, key.part(index), conversation, update.clone()).await;
+            metrics::inbox::bulk_updated(updated.is_ok());
+            BulkUpdateResult {
+                conversation,
+                ok: updated.is_ok(),
+                error: updated.err().map(Into::into),
+            }
+        });
+    let results = updates.buffered(CONCURRENT_UPDATES).collect().await;
+    Ok(axum::Json(BulkUpdateResponse { results }))
+}

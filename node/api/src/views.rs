@@ -1,0 +1,157 @@
+//! The views of the inbox, with their counts.
+
+mod model;
+mod saved;
+
+use std::collections::BTreeSet;
+
+use axum::extract::State;
+use engine::executor::list_resources;
+use engine::http::caller::Staff;
+use engine::service::scope::{open_scope, served_queues};
+use engine::{AppState, Reply, query};
+use futures::future::{join_all, try_join, try_join4};
+use policy::resources::{ChannelAccount, Resource, Team, VoiceLine};
+use protocol::access::{Identity, IdentityKind, Permission};
+use protocol::frames::web_chat;
+use routing::ids::TenantId;
+use runtime::problem::Problem;
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use self::model::parse_filter;
+pub use self::model::{View, ViewKind};
+use crate::directory::{queues, resource_names};
+
+/// The most views that one request counts. Queues come last, because a tenant can have thousands.
+const COUNTED_MAX: usize = 250;
+
+/// A query parameter of the conversation list, as (name, value).
+type Parameter = (&'static str, &'static str);
+
+const ACTIVE: Parameter = ("status", "open,pending");
+
+/// The ID, name and filter of each built-in view.
+const BUILT_IN: [(&str, &str, &[Parameter]); 7] = [
+    ("mine", "Mine", &[ACTIVE, ("assignee", "me")]),
+    ("unassigned", "Unassigned", &[ACTIVE, ("assignee", "none")]),
+    ("mentions", "Mentions", &[("mentioned", "me")]),
+    ("snoozed", "Snoozed", &[("status", "snoozed")]),
+    ("all", "All", &[ACTIVE]),
+    ("resolved", "Resolved", &[("status", "resolved")]),
+    ("spam", "Spam", &[("status", "resolved"), ("spam", "true")]),
+];
+
+/// Returns the routes that list and save views.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(list, saved::create))
+        .routes(routes!(saved::replace, saved::delete))
+}
+
+/// The caller's views.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ViewList {
+    /// The built-in views, followed by the saved, channel, team and queue views. These four groups are ordered by name.
+    pub views: Vec<View>,
+}
+
+/// Returns the channels on which the tenant can receive conversations.
+async fn channels(state: &AppState, tenant: TenantId) -> Result<BTreeSet<String>, Problem> {
+    let of_kind = |kind| list_resources(&*state.backend, tenant, kind);
+    let (accounts, lines) = try_join(of_kind(ChannelAccount::KIND), of_kind(VoiceLine::KIND)).await?;
+    let mut channels = BTreeSet::from([web_chat().0]);
+    let accounts = accounts
+        .iter()
+        .filter_map(|one| serde_json::from_str::<ChannelAccount>(one.body.as_deref()?).ok());
+    // Web Push accounts only send.
+    channels.extend(
+        accounts
+            .filter(|account| account.push.is_none())
+            .map(|account| account.channel),
+    );
+    channels.extend((!lines.is_empty()).then(|| "voice".to_owned()));
+    Ok(channels)
+}
+
+async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Problem> {
+    let tenant = identity.tenant;
+    let (mut saved, channels, mut teams, mut queues) = try_join4(
+        state.query(tenant, query::SavedViews(identity.agent())),
+        channels(state, tenant),
+        resource_names(state, tenant, Team::KIND),
+        queues(state, tenant),
+    )
+    .await?;
+    saved.sort_by_cached_key(|(_, view)| view.name.to_lowercase());
+    let served = served_queues(identity);
+    queues.retain(|queue| served.contains(queue.queue));
+    teams.retain(|team| {
+        served.is_all()
+            || matches!(&identity.who, IdentityKind::Agent { settings, .. } if settings.teams.contains(team))
+    });
+
+    let mut views = Vec::new();
+    for (id, name, filter) in BUILT_IN {
+        if identity.agent().is_some() || filter.iter().all(|(_, value)| *value != "me") {
+            views.push(View::fixed(ViewKind::BuiltIn, id.to_owned(), name, filter));
+        }
+    }
+    views.extend(saved.into_iter().map(|(id, view)| View::saved(identity, id, view)));
+    let per = |kind, parameter: &str, value: &str, name: &str| {
+        View::fixed(
+            kind,
+            format!("{parameter}-{value}"),
+            name,
+            &[ACTIVE, (parameter, value)],
+        )
+    };
+    views.extend(
+        channels
+            .iter()
+            .map(|name| per(ViewKind::Channel, "channel", name, name)),
+    );
+    views.extend(teams.iter().map(|name| per(ViewKind::Team, "team", name, name)));
+    views.extend(
+        queues
+            .iter()
+            .map(|one| per(ViewKind::Queue, "queue", &one.queue.to_string(), &one.name)),
+    );
+    Ok(views)
+}
+
+/// Lists your views, with the number of unresolved conversations in each.
+///
+/// Counts include only the conversations that you may read. The request succeeds while the search index is down, but
+/// some counts may then be absent.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer or may not read conversations.
+#[utoipa::path(
+    get, path = "/v1/views", tag = "conversations", responses((status = 200, body = ViewList)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+)]
+pub async fn list(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ViewList> {
+    let mut views = views_of(&state, &identity).await?;
+    let counted = views.iter().take(COUNTED_MAX);
+    let parsed: Vec<_> = counted
+        .map(|view| parse_filter(&state, &identity, &view.filter))
+        .collect();
+    // A saved filter can become invalid, for example when its company is deleted. Opening the view reports the error.
+    let parsed = join_all(parsed).await.into_iter().enumerate();
+    let (positions, searches): (Vec<usize>, Vec<_>) = parsed
+        .filter_map(|(position, search)| Some((position, search.ok()?)))
+        .unzip();
+    let request = query::CountConversations {
+        searches,
+        scope: open_scope(&identity),
+        reads_contacts: identity.has(Permission::ContactsRead),
+    };
+    let counts = state.query(identity.tenant, request).await?;
+    for (position, count) in positions.into_iter().zip(counts) {
+        views[position].count = count;
+    }
+    Ok(axum::Json(ViewList { views }))
+}

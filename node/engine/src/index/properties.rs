@@ -1,0 +1,54 @@
+//! The built-in values of a conversation that filters match exactly, in the index and in memory alike.
+
+use std::borrow::Cow;
+
+use routing::event::ConversationView;
+use search::Filter;
+
+use crate::query::is_visible_to_queue;
+
+pub(super) const DISPOSITION: &str = "disposition";
+pub(super) const MENTIONED: &str = "mentioned";
+pub(super) const NUMBER: &str = "number";
+pub(super) const SPAM: &str = "spam";
+pub(super) const STATUS: &str = "status";
+/// The team's name, which is empty if there is no team.
+pub(super) const TEAM: &str = "team";
+pub(super) const VISIBLE_TO_QUEUE: &str = "visible_to_queue";
+
+/// Returns the filter for one value of a property.
+pub(super) fn is(name: &str, value: impl ToString) -> Filter {
+    Filter::Property {
+        name: name.to_owned(),
+        value: value.to_string(),
+    }
+}
+
+/// Returns a conversation's values of one property.
+pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterator<Item = Cow<'a, str>> + use<'a> {
+    let flag = |is_set: bool| Some(Cow::Borrowed(if is_set { "true" } else { "false" }));
+    let single = match name {
+        DISPOSITION => view.disposition.as_deref().map(Cow::Borrowed),
+        NUMBER => Some(view.number.to_string().into()),
+        SPAM => flag(view.spam),
+        STATUS => Some(view.status.as_str().into()),
+        TEAM => Some(view.team.as_deref().unwrap_or_default().into()),
+        VISIBLE_TO_QUEUE => flag(is_visible_to_queue(view)),
+        _ => None,
+    };
+    let mentioned = (name == MENTIONED)
+        .then_some(&view.features.mentioned)
+        .into_iter()
+        .flatten();
+    single
+        .into_iter()
+        .chain(mentioned.map(|agent| agent.to_string().into()))
+}
+
+/// Returns all of a conversation's properties, as (name, value).
+pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
+    let names = [DISPOSITION, MENTIONED, NUMBER, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE].into_iter();
+    names
+        .flat_map(|name| values(view, name).map(move |value| (name.to_owned(), value.into_owned())))
+        .collect()
+}

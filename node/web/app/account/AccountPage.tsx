@@ -1,0 +1,53 @@
+import { useQuery } from "@tanstack/react-query";
+import { api, unwrap, useSession } from "@/data";
+import { t } from "@/i18n";
+import { Avatar, Banner, ErrorState, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
+import styles from "./AccountPage.module.css";
+import { PasskeysCard } from "./PasskeysCard";
+import { PasswordCard } from "./PasswordCard";
+import { SessionsCard } from "./SessionsCard";
+import { SingleSignOnCard } from "./SingleSignOnCard";
+import { TwoFactorCard } from "./TwoFactorCard";
+import { ACCOUNT_KEY } from "./useSteps";
+
+function Security() {
+  const {
+    data: account,
+    error,
+    refetch,
+  } = useQuery({ queryKey: [ACCOUNT_KEY], queryFn: () => unwrap(api.GET("/v1/me/account")), staleTime: 0 });
+  if (!account) return error ? <ErrorState error={error} onRetry={refetch} /> : <SkeletonRows count={4} />;
+  return (
+    <>
+      {account.has_password && (
+        <>
+          <PasswordCard />
+          <TwoFactorCard account={account} />
+          <PasskeysCard account={account} />
+        </>
+      )}
+      {(account.sso || account.sso_available) && <SingleSignOnCard account={account} />}
+      <SessionsCard />
+    </>
+  );
+}
+
+export function AccountPage() {
+  const { name, email, isEmbedded } = useSession();
+  usePageTitle(t("account.title"));
+  return (
+    <>
+      <PageHeader title={t("account.title")} />
+      <div className={styles.page}>
+        <div className={styles.profile}>
+          <Avatar name={name} size="xl" />
+          <div>
+            <strong>{name}</strong>
+            <p>{email}</p>
+          </div>
+        </div>
+        {isEmbedded ? <Banner tone="neutral">{t("account.embedded")}</Banner> : <Security />}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,89 @@
+import type { TranscriptEntry } from "@kaiwa/sdk";
+import { useEffect } from "react";
+import { parseBody } from "@/conversation/body";
+import {
+  customerName,
+  getConversation,
+  onFrame,
+  readCursor,
+  serverNow,
+  useAgentState,
+  useTranscripts,
+  useUnsent,
+} from "@/data";
+import { t } from "@/i18n";
+import { setTitleBadge, toast } from "@/ui";
+import { notifyDesktop, playSound } from "./alerts";
+import { syncMentions } from "./mentions";
+import { markNoticesRead, type Notice, noticeAdded, useNotices } from "./notices";
+import { trackOwnChanges } from "./ownChanges";
+import { setStatus } from "./status";
+
+/** Older events are being caught up on, and make no sound. */
+const FRESH_MS = 15_000;
+
+type Open = (conversation: string) => void;
+
+const isFromCustomer = ({ content }: TranscriptEntry) =>
+  (content.kind === "message" || (content.kind === "file" && content.name !== "mail.eml")) &&
+  content.author?.role === "customer";
+
+function updateTitle(): void {
+  const { offers, active } = useAgentState.getState();
+  let count = offers.length + useUnsent.getState().filter(({ state }) => state === "failed").length;
+  // A new assignment is counted through its unread messages.
+  count += useNotices.getState().filter(({ isRead, kind }) => !isRead && kind !== "assigned").length;
+  for (const conversation of Object.values(active)) {
+    const entries = useTranscripts.getState()[conversation.conversation]?.entries ?? [];
+    const cursor = readCursor(conversation);
+    count += entries.slice(entries.findLastIndex(({ seq }) => seq <= cursor) + 1).filter(isFromCustomer).length;
+  }
+  setTitleBadge(count);
+}
+
+function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice, open: Open): void {
+  const run = () => {
+    markNoticesRead((notice) => notice.id === id);
+    if (conversation) open(conversation);
+  };
+  if (kind === "status") {
+    toast(title, {
+      description: detail,
+      action: { label: t("agent.status.goOnline"), run: () => setStatus({ state: "available" }) },
+    });
+  } else if (serverNow() - at_ms > FRESH_MS) {
+    return;
+  } else if (kind !== "missed" && (kind !== "assigned" || getConversation(conversation ?? "")?.live)) {
+    toast(title, { action: conversation ? { label: t("agent.notice.open"), run } : undefined });
+  }
+  playSound("chime");
+  notifyDesktop(title, { tag: id, body: detail }, run);
+}
+
+function announceMessage(entry: TranscriptEntry, open: Open): void {
+  const { conversation: id, content } = entry;
+  const conversation = useAgentState.getState().active[id];
+  const isNew = useTranscripts.getState()[id]?.isLoaded && serverNow() - entry.at_ms < FRESH_MS;
+  if (!conversation || !isNew || !isFromCustomer(entry)) return;
+  if (document.hasFocus() && location.pathname.endsWith(`/${conversation.number}`)) return;
+  playSound("chime");
+  const body = content.kind === "message" ? parseBody(content.body).text : t("agent.notice.file");
+  notifyDesktop(customerName(getConversation(id) ?? conversation), { tag: id, body }, () => open(id));
+}
+
+/** Announces notifications and customers' messages, and counts the unread ones in the tab's title. Use it once. */
+export function useAttention(open: Open): void {
+  useEffect(() => {
+    const stops = [
+      trackOwnChanges(),
+      syncMentions(),
+      noticeAdded.subscribe((notice) => announceNotice(notice, open)),
+      onFrame((frame) => frame.type === "entry" && announceMessage(frame, open)),
+      ...[useAgentState, useNotices, useTranscripts, useUnsent].map((store) => store.subscribe(updateTitle)),
+    ];
+    updateTitle();
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }, [open]);
+}

@@ -1,0 +1,9 @@
+import { isAppPath } from "@/shell/destinations";
+
+/** Returns the path and query of a `return_to` parameter if it names a staff page of `origin`. */
+export function safeReturnTo(value: string | null, origin: string): string | undefined {
+  if (!value || !URL.canParse(value, origin)) return undefined;
+  const url = new URL(value, origin);
+  const isStaffPage = isAppPath(url.pathname) || ["/workspace", "/console", "/admin"].includes(url.pathname);
+  return url.origin === origin && isStaffPage ? url.pathname + url.search : undefined;
+}

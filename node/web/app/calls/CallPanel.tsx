@@ -1,0 +1,123 @@
+import { Maximize, Mic, MicOff, PhoneOff, ScreenShareOff } from "lucide-react";
+import { useEffect, useRef, useState } from "react";
+import { Link } from "react-aria-components";
+import { useStore } from "zustand";
+import { customerName, useConversation } from "@/data";
+import { t } from "@/i18n";
+import { Avatar, Banner, Button, formatClock, IconButton, ToggleIconButton, useNow } from "@/ui";
+import { CallControls } from "./CallControls";
+import styles from "./CallPanel.module.css";
+import type { Call } from "./call";
+import { ChatCall } from "./chatCall";
+import { Softphone } from "./softphone";
+import { type ChatCallRequest, isOnHold } from "./state";
+
+interface CallPanelProps {
+  conversation: string;
+  /** Absent for a phone call. */
+  request?: ChatCallRequest;
+  onOpen: (conversation: string) => void;
+}
+
+/** Runs one call while it is mounted, and shows its media and controls. */
+export function CallPanel(props: CallPanelProps) {
+  const { conversation, request } = props;
+  const [call, setCall] = useState<Call>();
+  useEffect(() => {
+    const started = request ? new ChatCall(request) : new Softphone(conversation);
+    setCall(started);
+    void started.start();
+    return () => started.close();
+  }, [conversation, request]);
+  return call && <CallCard {...props} call={call} />;
+}
+
+function useStream(stream: MediaStream | undefined) {
+  const ref = useRef<HTMLVideoElement>(null);
+  useEffect(() => {
+    if (ref.current) ref.current.srcObject = stream ?? null;
+  }, [stream]);
+  return ref;
+}
+
+function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & { call: Call }) {
+  const { phase, isMuted, connectedAt, local, remote } = useStore(call.store);
+  const { data: conversation } = useConversation(id);
+  const remoteVideo = useStream(remote);
+  const localVideo = useStream(local);
+  const now = useNow(1000);
+  if (phase === "idle") return null;
+
+  const kind = request?.kind ?? "phone";
+  const name = conversation ? customerName(conversation) : t("agent.customer");
+  const hasPicture = kind === "video" || (kind === "screen" && remote !== undefined);
+  const status = phase === "connected" && conversation && isOnHold(conversation) ? "onHold" : phase;
+  return (
+    <section aria-label={t(`calls.kind.${kind}`)} className={styles.panel}>
+      <div className={styles.header}>
+        <Avatar name={name} />
+        <div className={styles.who}>
+          <Link className="truncate" onPress={() => onOpen(id)}>
+            {name}
+          </Link>
+          <span role="status" data-status={status}>
+            {t(`calls.status.${status}`)}
+          </span>
+        </div>
+        {connectedAt && (
+          <span role="timer" className={styles.timer}>
+            {formatClock(now - connectedAt)}
+          </span>
+        )}
+      </div>
+      {phase === "blocked" && <Banner tone="danger">{t("calls.ended.denied")}</Banner>}
+      <div className={styles.media} hidden={!hasPicture}>
+        <video
+          ref={remoteVideo}
+          aria-label={name}
+          className={styles.remote}
+          autoPlay
+          playsInline
+          muted={kind === "screen"}
+        />
+        {kind === "video" && (
+          <video
+            ref={localVideo}
+            aria-label={t("calls.ownCamera")}
+            className={styles.local}
+            autoPlay
+            playsInline
+            muted
+          />
+        )}
+      </div>
+      <div className={styles.controls}>
+        {phase === "blocked" && <Button onPress={() => call.start()}>{t("common.retry")}</Button>}
+        {local && (
+          <ToggleIconButton
+            icon={isMuted ? MicOff : Mic}
+            label={t("calls.mute")}
+            isSelected={isMuted}
+            onChange={(muted) => call.setMuted(muted)}
+          />
+        )}
+        {kind === "phone" && conversation && <CallControls conversation={conversation} />}
+        {hasPicture && remote && document.fullscreenEnabled && (
+          <IconButton
+            icon={Maximize}
+            label={t("calls.fullScreen")}
+            onPress={() => remoteVideo.current?.requestFullscreen()}
+          />
+        )}
+        <Button
+          variant="danger"
+          icon={kind === "screen" ? ScreenShareOff : PhoneOff}
+          className={styles.end}
+          onPress={() => call.hangUp()}
+        >
+          {t(phase === "ringing" ? "common.cancel" : kind === "screen" ? "calls.stopViewing" : "calls.hangUp")}
+        </Button>
+      </div>
+    </section>
+  );
+}

@@ -1,0 +1,28 @@
+import { lazy, Suspense } from "react";
+import { useShallow } from "zustand/react/shallow";
+import { useAgentState } from "@/data";
+import { isPhoneCall, useChatCalls } from "./state";
+
+const CallPanel = lazy(async () => ({ default: (await import("./CallPanel")).CallPanel }));
+
+/** Runs and shows the user's calls. Unmounting it hangs up, so it belongs in the shell. */
+export function Calls({ onOpen }: { onOpen: (conversation: string) => void }) {
+  const phoneCalls = useAgentState(
+    useShallow(({ active }) =>
+      Object.values(active)
+        .filter(isPhoneCall)
+        .map(({ conversation }) => conversation),
+    ),
+  );
+  const chatCalls = useChatCalls();
+  return (
+    <Suspense>
+      {phoneCalls.map((id) => (
+        <CallPanel key={id} conversation={id} onOpen={onOpen} />
+      ))}
+      {chatCalls.map((request) => (
+        <CallPanel key={request.id} conversation={request.conversation} request={request} onOpen={onOpen} />
+      ))}
+    </Suspense>
+  );
+}

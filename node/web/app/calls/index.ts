@@ -1,0 +1,2 @@
+export { CallControls } from "./CallControls";
+export { Calls } from "./Calls";

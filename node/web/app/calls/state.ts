@@ -1,0 +1,35 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { create } from "zustand";
+import { api, getSession, unwrap } from "@/data";
+
+export type ChatCallKind = "voice" | "video" | "screen";
+
+/** A call that the agent has started in a chat. */
+export interface ChatCallRequest {
+  id: string;
+  conversation: string;
+  kind: ChatCallKind;
+}
+
+/** The tab's calls in chats. They belong to the shell, so they continue while the agent navigates. */
+export const useChatCalls = create<ChatCallRequest[]>(() => []);
+
+export const isPhoneCall = (conversation: Conversation) => Boolean(conversation.attributes?.["token.telephone_line"]);
+
+/** Returns whether the user is the assignee of an ongoing conversation. */
+export function isHandling(conversation: Conversation | undefined): boolean {
+  return conversation?.agent === getSession().agent && ["assigned", "paused"].includes(conversation.phase);
+}
+
+export const isOnHold = ({ attributes, epoch }: Conversation) =>
+  epoch != null && attributes?.["staff.on_hold"] === epoch;
+
+/** Sets or clears a call flag. Its value is the epoch, so that it lapses when the conversation is reassigned. */
+export async function setFlag(
+  { conversation, epoch }: Conversation,
+  flag: "on_hold" | "in_call",
+  isSet: boolean,
+): Promise<void> {
+  const body = { attributes: { [flag]: isSet ? (epoch ?? null) : null } };
+  await unwrap(api.PATCH("/v1/conversations/{conversation}/attributes", { params: { path: { conversation } }, body }));
+}

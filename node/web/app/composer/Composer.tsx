@@ -1,0 +1,144 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { Ear, Lock, Reply } from "lucide-react";
+import { type Ref, useImperativeHandle, useRef } from "react";
+import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
+import { accessTo } from "@/conversation/access";
+import { customerName, serverNow, useSession } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { channelLabel, formatDateTime, useNow } from "@/ui";
+import styles from "./Composer.module.css";
+import { DraftEditor } from "./DraftEditor";
+import { hasContent, MODES, type Mode, setMode, useDrafts } from "./drafts";
+import { stageFiles } from "./files";
+
+const ICONS = { reply: Reply, note: Lock, whisper: Ear };
+const SHORTCUTS = { reply: "r", note: "n", whisper: undefined };
+
+type Access = ReturnType<typeof accessTo>;
+
+/** Returns the provider's deadline for replies. In a web chat, the attribute can only come from the customer. */
+function replyDeadline({ channel, attributes }: Conversation): number | undefined {
+  const deadline = attributes?.answer_until_ms;
+  return channel !== "web_chat" && typeof deadline === "number" && !Number.isNaN(new Date(deadline).getTime())
+    ? deadline
+    : undefined;
+}
+
+/** Returns the reason why the user cannot send in a mode, if there is one. */
+function obstacleTo(mode: Mode, conversation: Conversation, access: Access): string | undefined {
+  if (mode === "note") return access.canNote ? undefined : t("composer.blocked.note");
+  if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
+  if (conversation.spam) return t("composer.blocked.spam");
+  if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
+  if (!access.canReply) return t(access.role ? "composer.blocked.role" : "composer.blocked.assignee");
+  if ((replyDeadline(conversation) ?? Infinity) < serverNow())
+    return t("composer.blocked.window", { channel: channelLabel(conversation.channel) });
+  return undefined;
+}
+
+/** Says who will read a message, or what else sending it does. */
+function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, role }: Access): string {
+  if (mode !== "reply") return t("composer.hint.private");
+  if (canClaim) return t("composer.hint.assigns");
+  if (conversation.status !== "open") return t("composer.hint.reopens");
+  if (!isMine && !role && conversation.assignee_name)
+    return t("composer.hint.colleague", { name: conversation.assignee_name });
+  const deadline = replyDeadline(conversation);
+  if (deadline) return t("composer.hint.deadline", { time: formatDateTime(deadline) });
+  return t("composer.hint.to", { name: customerName(conversation), channel: channelLabel(conversation.channel) });
+}
+
+export interface ComposerHandle {
+  /** Stages files in the selected tab. */
+  attach: (files: File[]) => void;
+}
+
+/** The Reply, Note and Whisper tabs. Once the user has chosen a tab or typed in it, only the user changes it. */
+export function Composer({
+  conversation,
+  isActive,
+  ref,
+}: {
+  conversation: Conversation;
+  isActive: boolean;
+  ref: Ref<ComposerHandle>;
+}) {
+  // The reply window closes without an event.
+  useNow();
+  const id = conversation.conversation;
+  const access = accessTo(conversation, useSession());
+  const drafts = useDrafts(id);
+  const wantsFocus = useRef(false);
+  const mode = drafts.mode ?? (access.canReply ? "reply" : access.canWhisper ? "whisper" : "note");
+  const modes = MODES.filter(
+    (one) => one !== "whisper" || access.canWhisper || one === mode || hasContent(drafts.whisper),
+  );
+  const draft = drafts[mode] ?? {};
+  const obstacle = obstacleTo(mode, conversation, access);
+
+  function write(next: Mode) {
+    wantsFocus.current = true;
+    setMode(id, next);
+  }
+  useCommands(
+    modes.map((one) => ({
+      id: `composer.${one}`,
+      label: t(`composer.command.${one}`),
+      group: t("conversation.title"),
+      icon: ICONS[one],
+      shortcut: SHORTCUTS[one],
+      run: () => write(one),
+    })),
+    isActive,
+  );
+  useImperativeHandle(ref, () => ({ attach: (files) => stageFiles(id, mode, files) }));
+
+  return (
+    <Tabs
+      className={styles.composer}
+      data-private={mode !== "reply" || undefined}
+      selectedKey={mode}
+      onSelectionChange={(key) => setMode(id, MODES.find((one) => one === key) ?? mode)}
+    >
+      <div className={styles.top}>
+        <TabList aria-label={t("composer.modes")} className={styles.tabs}>
+          {modes.map((one) => {
+            const Icon = ICONS[one];
+            return (
+              <Tab
+                key={one}
+                id={one}
+                className={styles.tab}
+                data-draft={(one !== mode && hasContent(drafts[one])) || undefined}
+                // Selecting a tab can resize the composer and move the tab from under the pointer, which cancels `onPress`.
+                onPressEnd={() => write(one)}
+              >
+                <Icon size={14} />
+                {t(`composer.mode.${one}`)}
+              </Tab>
+            );
+          })}
+        </TabList>
+        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access)}</span>}
+      </div>
+      <TabPanel key={mode} id={mode}>
+        {obstacle && (
+          <p role="status" className={styles.obstacle}>
+            {obstacle}
+          </p>
+        )}
+        {/* Removing an editor that is in use would turn the next keystrokes into shortcuts. */}
+        {(!obstacle || drafts[mode]) && (
+          <DraftEditor
+            conversation={conversation}
+            mode={mode}
+            draft={draft}
+            isBlocked={Boolean(obstacle)}
+            wantsFocus={wantsFocus}
+          />
+        )}
+      </TabPanel>
+    </Tabs>
+  );
+}

@@ -1,0 +1,63 @@
+import { FileText, X } from "lucide-react";
+import { useEffect, useState } from "react";
+import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
+import { t } from "@/i18n";
+import { formatBytes, IconButton, Tag } from "@/ui";
+import styles from "./Composer.module.css";
+import { plainText } from "./document";
+import { type Draft, type Mode, type StagedFile, updateDraft } from "./drafts";
+import { loadFile, unstageFile, useUploads } from "./files";
+
+function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
+  const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};
+  const [preview, setPreview] = useState<string>();
+  useEffect(() => {
+    const url = loadFile(id).then((file) =>
+      file && IMAGE_TYPES.includes(file.type) ? URL.createObjectURL(file) : undefined,
+    );
+    void url.then(setPreview);
+    return () => void url.then((created) => created && URL.revokeObjectURL(created));
+  }, [id]);
+  return (
+    <div className={styles.file} data-failed={error ? true : undefined}>
+      {preview ? (
+        <a href={preview} target="_blank" rel="noreferrer">
+          <img src={preview} alt={t("composer.file.preview", { name })} />
+        </a>
+      ) : (
+        <FileText size={20} />
+      )}
+      <div>
+        <p className="truncate" title={name}>
+          {name}
+        </p>
+        <small>
+          {error ?? (progress === undefined ? formatBytes(bytes) : t("composer.file.uploading", { progress }))}
+        </small>
+      </div>
+      <IconButton icon={X} size="sm" label={t("composer.file.remove", { name })} onPress={onRemove} />
+    </div>
+  );
+}
+
+/** Everything that will be sent along with the text: files, quick replies, a location or a sticker. */
+export function Tray({ conversationId, mode, draft }: { conversationId: string; mode: Mode; draft: Draft }) {
+  const { files, choices, place, verbatim } = draft;
+  const change = (changed: Draft) => updateDraft(conversationId, mode, (current) => ({ ...current, ...changed }));
+  return (
+    <div className={styles.tray}>
+      {files?.map((file) => (
+        <FileChip key={file.id} file={file} onRemove={() => unstageFile(conversationId, mode, file.id)} />
+      ))}
+      {choices?.map((choice) => (
+        <Tag key={choice} onRemove={() => change({ choices: choices.filter((other) => other !== choice) })}>
+          {choice}
+        </Tag>
+      ))}
+      {place && <Tag onRemove={() => change({ place: undefined })}>{t("composer.location")}</Tag>}
+      {verbatim?.sticker && verbatim.text === plainText(draft.doc) && (
+        <Tag onRemove={() => change({ verbatim: undefined })}>{t("composer.sticker")}</Tag>
+      )}
+    </div>
+  );
+}

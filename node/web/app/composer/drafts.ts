@@ -1,0 +1,130 @@
+import type { Schemas } from "@kaiwa/sdk";
+import type { JSONContent } from "@tiptap/core";
+import { useSyncExternalStore } from "react";
+import { storageKey, type ViewerActivity } from "@/data";
+import { t } from "@/i18n";
+import { toast } from "@/ui";
+import { paragraphs, plainText } from "./document";
+
+export const MODES = ["reply", "note", "whisper"] as const;
+export type Mode = (typeof MODES)[number];
+
+/** An attachment that has not been sent. Its content is in IndexedDB under `id`. */
+export interface StagedFile {
+  id: string;
+  name: string;
+  bytes: number;
+}
+
+export interface Draft {
+  doc?: JSONContent;
+  files?: StagedFile[];
+  /** Quick replies for the customer. */
+  choices?: string[];
+  /** A `geo:` URI. */
+  place?: string;
+  /** Content that stands for `text`, and so applies only until the text is edited. */
+  verbatim?: { text: string; sticker?: Schemas["CannedResponse"]["sticker"]; original?: string };
+}
+
+/** A conversation's drafts. Each mode has its own, so that a note can never be sent as a reply. */
+type Drafts = { mode?: Mode } & { [Key in Mode]?: Draft };
+
+const NONE: Drafts = {};
+const cache = new Map<string, Drafts>();
+const listeners = new Set<() => void>();
+let hasWarned = false;
+
+const keyOf = (conversation: string) => storageKey(`draft:${conversation}`);
+
+function subscribe(listener: () => void) {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+function notify() {
+  for (const listener of listeners) listener();
+}
+
+function parse(stored: string | null): Drafts {
+  try {
+    return JSON.parse(stored ?? "null") ?? NONE;
+  } catch {
+    return NONE;
+  }
+}
+
+addEventListener("storage", ({ key, newValue }) => {
+  if (!key?.includes(":draft:")) return;
+  // Another tab must not switch this one from Note to Reply.
+  const stored = parse(newValue);
+  cache.set(key, { ...stored, mode: cache.get(key)?.mode ?? stored.mode });
+  notify();
+});
+
+/** Returns whether a draft has anything to send. */
+export const hasContent = (draft?: Draft) => Boolean(draft?.files?.length || plainText(draft?.doc));
+const hasAnyContent = (drafts: Drafts) => MODES.some((mode) => hasContent(drafts[mode]));
+
+export function getDrafts(conversation: string): Drafts {
+  const key = keyOf(conversation);
+  const drafts = cache.get(key) ?? parse(localStorage.getItem(key));
+  if (drafts !== NONE) cache.set(key, drafts);
+  return drafts;
+}
+
+/** Tells the user, once, that the browser's storage is full or disabled. */
+export function warnNotSaved(): void {
+  if (!hasWarned) toast.error(t("composer.notSaved"));
+  hasWarned = true;
+}
+
+function save(conversation: string, drafts: Drafts): void {
+  const key = keyOf(conversation);
+  cache.set(key, drafts);
+  try {
+    if (hasAnyContent(drafts)) localStorage.setItem(key, JSON.stringify(drafts));
+    else localStorage.removeItem(key);
+  } catch {
+    warnNotSaved();
+  }
+  notify();
+}
+
+export function setMode(conversation: string, mode: Mode): void {
+  save(conversation, { ...getDrafts(conversation), mode });
+}
+
+/** Changes a draft, and stores it in this browser until it is sent or the user signs out. */
+export function updateDraft(conversation: string, mode: Mode, update: (draft: Draft) => Draft): void {
+  const drafts = getDrafts(conversation);
+  save(conversation, { ...drafts, mode: drafts.mode ?? mode, [mode]: update(drafts[mode] ?? {}) });
+}
+
+/** Appends plain text to the reply without changing the selected tab. */
+export function appendToReply(conversation: string, text: string): void {
+  updateDraft(conversation, "reply", (draft) => {
+    const existing = plainText(draft.doc) ? (draft.doc?.content ?? []) : [];
+    return { ...draft, doc: { type: "doc", content: [...existing, ...paragraphs(text)] } };
+  });
+}
+
+/** Appends plain text to the reply, and shows the Reply tab. */
+export function insertIntoDraft(conversation: string, text: string): void {
+  appendToReply(conversation, text);
+  setMode(conversation, "reply");
+}
+
+export const useDrafts = (conversation: string) => useSyncExternalStore(subscribe, () => getDrafts(conversation));
+
+export const useHasDraft = (conversation: string) =>
+  useSyncExternalStore(subscribe, () => hasAnyContent(getDrafts(conversation)));
+
+/** Returns what colleagues should see the user doing. */
+export function useDraftActivity(conversation: string): ViewerActivity {
+  return useSyncExternalStore(subscribe, () => {
+    const { mode = "reply", ...drafts } = getDrafts(conversation);
+    if (!hasContent(drafts[mode])) return "viewing";
+    return mode === "reply" ? "replying" : "noting";
+  });
+}

@@ -1,0 +1,100 @@
+import { Link, useNavigate, useSearch } from "@tanstack/react-router";
+import { Building2, Plus, SearchX } from "lucide-react";
+import { useState } from "react";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { Avatar, Button, EmptyState, formatNumber, PageHeader, RelativeTime, useIsPhone, usePageTitle } from "@/ui";
+import { CompanyDialog } from "./CompanyDialog";
+import styles from "./Lists.module.css";
+import { ListToolbar } from "./ListToolbar";
+import { type Company, useCompanies } from "./queries";
+import { type Column, VirtualTable } from "./VirtualTable";
+
+export function CompaniesPage() {
+  const { q: text = "" } = useSearch({ from: "/app/companies" });
+  const navigate = useNavigate();
+  const query = useCompanies({ text });
+  const [isCreating, setCreating] = useState(false);
+  const canWrite = useCan("contacts:write");
+  const isPhone = useIsPhone();
+  const count = query.data?.pages[0]?.total;
+  const title = t("contacts.companies");
+  usePageTitle(title);
+  useCommands(
+    [
+      {
+        id: "companies.new",
+        group: title,
+        label: t("contacts.company.new"),
+        icon: Plus,
+        shortcut: "n",
+        run: () => setCreating(true),
+      },
+    ],
+    canWrite,
+  );
+
+  const columns: Column<Company>[] = [
+    {
+      label: t("contacts.field.name"),
+      cell: ({ company, name, contacts }) => (
+        <div className={styles.identity}>
+          <Avatar name={name} kind="company" />
+          <div className="truncate">
+            <Link to="/companies/$id" params={{ id: company }}>
+              {name}
+            </Link>
+            {isPhone && <p>{t("contacts.count", { count: contacts ?? 0 })}</p>}
+          </div>
+        </div>
+      ),
+    },
+    { label: t("contacts.company.domains"), cell: ({ domains }) => domains.join(", ") },
+    { label: t("contacts.title"), width: "104px", cell: ({ contacts }) => formatNumber(contacts ?? 0) },
+    { label: t("contacts.field.notes"), cell: ({ notes }) => notes },
+    { label: t("contacts.updated"), width: "144px", cell: ({ changed_at_ms }) => <RelativeTime at={changed_at_ms} /> },
+  ];
+  return (
+    <div className={styles.page}>
+      <PageHeader title={title}>
+        {canWrite && (
+          <Button variant="primary" icon={Plus} onPress={() => setCreating(true)}>
+            {t("contacts.company.new")}
+          </Button>
+        )}
+      </PageHeader>
+      <ListToolbar
+        label={t("contacts.company.search")}
+        placeholder={t("contacts.company.searchHint")}
+        text={text}
+        onSearch={(q) => navigate({ to: "/companies", search: { q }, replace: true })}
+        count={count == null ? undefined : t("contacts.company.count", { count })}
+      />
+      <VirtualTable
+        label={title}
+        query={query}
+        rows={query.data?.pages.flatMap((page) => page.companies) ?? []}
+        rowKey={({ company }) => company}
+        columns={columns}
+        empty={
+          text ? (
+            <EmptyState icon={SearchX} title={t("contacts.noMatches", { text })} />
+          ) : (
+            <EmptyState
+              icon={Building2}
+              title={t("contacts.company.empty")}
+              description={t("contacts.company.emptyHint")}
+            />
+          )
+        }
+      />
+      {isCreating && (
+        <CompanyDialog
+          onClose={() => setCreating(false)}
+          onSaved={({ company: id }) => navigate({ to: "/companies/$id", params: { id } })}
+        />
+      )}
+    </div>
+  );
+}

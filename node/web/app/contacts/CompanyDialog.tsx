@@ -1,0 +1,69 @@
+import { useState } from "react";
+import { api, unwrap } from "@/data";
+import { t } from "@/i18n";
+import { TextField } from "@/ui";
+import { FormDialog } from "./FormDialog";
+import { type Company, refreshContacts } from "./queries";
+
+interface CompanyDialogProps {
+  /** The company to edit. Omit it to create one. */
+  company?: Company;
+  onSaved?: (company: Company) => void;
+  onClose: () => void;
+}
+
+/** Splits a list of domains. A pasted web or email address is reduced to its domain. */
+const parseDomains = (text: string) =>
+  text
+    .split(/[\s,;、]+/)
+    .map((item) => item.replace(/^(https?:\/\/)?(www\.|.*@)?|\/.*$/gi, ""))
+    .filter(Boolean);
+
+export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps) {
+  const [name, setName] = useState<string>();
+  const [domains, setDomains] = useState<string>();
+  const [notes, setNotes] = useState<string>();
+
+  async function save() {
+    const body = { name, notes, domains: domains === undefined ? undefined : parseDomains(domains) };
+    const saved = await unwrap(
+      company
+        ? api.PATCH("/v1/companies/{company}", { params: { path: { company: company.company } }, body })
+        : api.POST("/v1/companies", { body }),
+    );
+    await refreshContacts();
+    onSaved?.(saved);
+  }
+
+  return (
+    <FormDialog
+      title={t(company ? "contacts.company.edit" : "contacts.company.new")}
+      submitLabel={t(company ? "common.save" : "common.create")}
+      onSubmit={save}
+      onClose={onClose}
+    >
+      <TextField
+        label={t("contacts.field.name")}
+        value={name ?? company?.name ?? ""}
+        onChange={setName}
+        isRequired
+        autoFocus
+        autoComplete="off"
+      />
+      <TextField
+        label={t("contacts.company.domains")}
+        description={t("contacts.company.domainsHint")}
+        placeholder="example.com, example.org"
+        value={domains ?? company?.domains.join(", ") ?? ""}
+        onChange={setDomains}
+      />
+      <TextField
+        label={t("contacts.field.notes")}
+        description={t("contacts.notesHint")}
+        value={notes ?? company?.notes ?? ""}
+        onChange={setNotes}
+        multiline
+      />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,115 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { useState } from "react";
+import { api, unwrap, useResources } from "@/data";
+import { t } from "@/i18n";
+import { Select, TextField } from "@/ui";
+import { AddressFields, addressChanges, addressRows } from "./AddressFields";
+import { CompanyPicker } from "./CompanyPicker";
+import { fieldLabel, fieldText } from "./display";
+import { FormDialog } from "./FormDialog";
+import styles from "./Forms.module.css";
+import { type CustomField, customFields, parseValue } from "./fields";
+import { type CompanyRef, type Contact, refreshContacts, updateContact } from "./queries";
+
+interface ContactDialogProps {
+  /** The contact to edit. Omit it to create one. */
+  contact?: Contact;
+  onCreated?: (contact: Contact) => void;
+  onClose: () => void;
+}
+
+/** Creates or edits a contact. It sends only what was changed, which keeps a colleague's concurrent edits. */
+export function ContactDialog({ contact: current, onCreated, onClose }: ContactDialogProps) {
+  const [contact] = useState(current);
+  const custom = customFields(useResources("customer_field").data);
+  const [edits, setEdits] = useState<Record<string, string>>({});
+  const [rows, setRows] = useState(() => addressRows(contact?.addresses ?? []));
+  // A company without an ID is created on saving.
+  const [company, setCompany] = useState<CompanyRef | null | undefined>(contact?.company);
+
+  const stored = (name: string) => String((name === "name" ? contact?.name : contact?.fields[name]) ?? "");
+  const bind = (name: string) => ({
+    label: fieldLabel(name),
+    value: edits[name] ?? stored(name),
+    onChange: (value: string) => setEdits((before) => ({ ...before, [name]: value })),
+  });
+
+  async function companyId(): Promise<string> {
+    if (!company || company.company) return company?.company ?? "";
+    const created = await unwrap(api.POST("/v1/companies", { body: { name: company.name } }));
+    setCompany(created);
+    return created.company;
+  }
+
+  async function save() {
+    const fields: Record<string, Schemas["Attribute"] | null> = {};
+    for (const [name, input] of Object.entries(edits)) {
+      const text = input.trim();
+      if (text !== stored(name))
+        fields[name] = text
+          ? parseValue(
+              text,
+              custom.find((field) => field.name === name),
+            )
+          : null;
+    }
+    if (company?.company !== contact?.company?.company) fields.company_id = await companyId();
+    const body = { fields, ...addressChanges(contact?.addresses ?? [], rows) };
+    if (contact) return updateContact(contact.customer, body);
+    const created = await unwrap(api.POST("/v1/contacts", { body }));
+    await refreshContacts();
+    onCreated?.(created);
+  }
+
+  return (
+    <FormDialog
+      title={t(contact ? "contacts.edit" : "contacts.new")}
+      submitLabel={t(contact ? "common.save" : "common.create")}
+      isDisabled={!contact && !edits.name?.trim() && rows.every(({ address }) => !address.trim())}
+      onSubmit={save}
+      onClose={onClose}
+    >
+      <TextField {...bind("name")} autoFocus autoComplete="off" maxLength={250} />
+      <AddressFields rows={rows} onChange={setRows} />
+      <div className={styles.columns}>
+        <CompanyPicker
+          label={t("contacts.field.company")}
+          value={company}
+          onChange={setCompany}
+          onCreate={(name) => setCompany({ company: "", name })}
+        />
+        <TextField {...bind("job_title")} autoComplete="off" maxLength={250} />
+        <TextField {...bind("location")} autoComplete="off" maxLength={250} />
+        {custom.map((field) => (
+          <CustomInput key={field.name} field={field} {...bind(field.name)} />
+        ))}
+      </div>
+      <TextField {...bind("notes")} multiline description={t("contacts.notesHint")} />
+    </FormDialog>
+  );
+}
+
+function CustomInput({
+  field,
+  ...input
+}: {
+  field: CustomField;
+  label: string;
+  value: string;
+  onChange: (value: string) => void;
+}) {
+  const choices = field.type === "bool" ? [true, false] : (field.choices ?? []);
+  if (choices.length > 0) {
+    const items = choices.map((choice) => ({ id: String(choice), label: fieldText(choice) }));
+    return (
+      <Select {...input} description={field.description} items={[{ id: "", label: t("contacts.notSet") }, ...items]} />
+    );
+  }
+  return (
+    <TextField
+      {...input}
+      description={field.description}
+      {...(field.type === "number" && { type: "number", step: "any" })}
+    />
+  );
+}

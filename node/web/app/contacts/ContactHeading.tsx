@@ -1,0 +1,40 @@
+import { Link } from "@tanstack/react-router";
+import type { ReactNode } from "react";
+import { t } from "@/i18n";
+import { Avatar } from "@/ui";
+import { contactName, fieldText } from "./display";
+import styles from "./Profile.module.css";
+import type { Contact } from "./queries";
+
+/** A contact's avatar, name and job title. The children are placed at the end of the row. */
+export function ContactHeading({
+  contact,
+  isLink,
+  children,
+}: {
+  contact: Contact;
+  isLink?: boolean;
+  children?: ReactNode;
+}) {
+  const name = contactName(contact);
+  const isSelfNamed = !contact.fields.name && contact.provided.name?.verification.verified === false;
+  return (
+    <div className={styles.heading}>
+      <Avatar name={contact.name} size="lg" />
+      <div className={styles.grow}>
+        <div className={styles.name}>
+          {isLink ? (
+            <Link to="/contacts/$id" params={{ id: contact.customer }}>
+              {name}
+            </Link>
+          ) : (
+            name
+          )}
+        </div>
+        {contact.fields.job_title && <p className={styles.muted}>{fieldText(contact.fields.job_title)}</p>}
+        {isSelfNamed && <p className={styles.hint}>{t("contacts.selfNamed")}</p>}
+      </div>
+      {children}
+    </div>
+  );
+}

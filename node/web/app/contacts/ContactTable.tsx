@@ -1,0 +1,79 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { Link } from "@tanstack/react-router";
+import type { ReactNode } from "react";
+import { t } from "@/i18n";
+import { Avatar, RelativeTime, useIsPhone } from "@/ui";
+import { contactDetail, contactName, emailOf, fieldText, phoneOf } from "./display";
+import styles from "./Lists.module.css";
+import type { Contact, useContacts } from "./queries";
+import { VerificationMark } from "./VerificationMark";
+import { type Column, VirtualTable } from "./VirtualTable";
+
+const addressCell = (address?: Schemas["ContactAddress"]) =>
+  address && (
+    <span className={styles.inline}>
+      <span className="truncate" title={address.address}>
+        {address.address}
+      </span>
+      <VerificationMark verification={address.verification} warningOnly />
+    </span>
+  );
+
+interface ContactTableProps {
+  query: ReturnType<typeof useContacts>;
+  showsCompany?: boolean;
+  /** A button at the end of each row. */
+  action?: (contact: Contact) => ReactNode;
+  empty: ReactNode;
+}
+
+export function ContactTable({ query, showsCompany, action, empty }: ContactTableProps) {
+  const isPhone = useIsPhone();
+  const columns: Column<Contact>[] = [
+    {
+      label: t("contacts.field.name"),
+      cell: (contact) => (
+        <div className={styles.identity}>
+          <Avatar name={contact.name} />
+          <div className="truncate">
+            <Link to="/contacts/$id" params={{ id: contact.customer }}>
+              {contactName(contact)}
+            </Link>
+            <p className="truncate">{isPhone ? contactDetail(contact) : fieldText(contact.fields.job_title)}</p>
+          </div>
+        </div>
+      ),
+    },
+    { label: t("contacts.field.email"), width: "28%", cell: (contact) => addressCell(emailOf(contact)) },
+    { label: t("contacts.field.phone"), width: "18%", cell: (contact) => addressCell(phoneOf(contact)) },
+  ];
+  if (showsCompany) {
+    columns.push({
+      label: t("contacts.field.company"),
+      width: "17%",
+      cell: ({ company }) =>
+        company && (
+          <Link to="/companies/$id" params={{ id: company.company }}>
+            {company.name}
+          </Link>
+        ),
+    });
+  }
+  columns.push({
+    label: t("contacts.lastConversation"),
+    width: "144px",
+    cell: ({ last_conversation_at_ms: at }) => at && <RelativeTime at={at} />,
+  });
+  if (action) columns.push({ label: t("contacts.actions"), width: "80px", cell: action });
+  const rows = query.data?.pages.flatMap((page) => page.customers) ?? [];
+  return (
+    <VirtualTable
+      label={t("contacts.title")}
+      query={query}
+      rows={rows}
+      rowKey={({ customer }) => customer}
+      columns={columns}
+      empty={empty}
+    />
+  );
+}

@@ -1,0 +1,127 @@
+import { useNavigate, useSearch } from "@tanstack/react-router";
+import { Download, Ellipsis, Plus, SearchX, Upload, Users } from "lucide-react";
+import { useState } from "react";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import {
+  Button,
+  EmptyState,
+  IconButton,
+  Menu,
+  MenuItem,
+  MenuTrigger,
+  PageHeader,
+  useIsPhone,
+  usePageTitle,
+} from "@/ui";
+import { exportContacts, showError } from "./actions";
+import { ContactDialog } from "./ContactDialog";
+import { ContactTable } from "./ContactTable";
+import { ImportDialog } from "./import/ImportDialog";
+import styles from "./Lists.module.css";
+import { ListToolbar } from "./ListToolbar";
+import { prefixQuery, useContacts } from "./queries";
+
+export function ContactsPage() {
+  const { q: text = "" } = useSearch({ from: "/app/contacts" });
+  const navigate = useNavigate();
+  const query = useContacts({ text });
+  const [dialog, setDialog] = useState<"new" | "import">();
+  const close = () => setDialog(undefined);
+  const canWrite = useCan("contacts:write");
+  const canImport = useCan("contacts:merge") && canWrite;
+  const canExport = useCan("data:export");
+  const seesAll = useCan("conversations:read");
+  const isPhone = useIsPhone();
+  const count = query.data?.pages[0]?.total;
+
+  const group = t("contacts.title");
+  const actions = [
+    canImport && {
+      id: "contacts.import",
+      group,
+      label: t("contacts.import"),
+      icon: Upload,
+      run: () => setDialog("import"),
+    },
+    canExport && {
+      id: "contacts.export",
+      group,
+      label: t(text ? "contacts.export.results" : "contacts.export"),
+      icon: Download,
+      run: () => exportContacts({ text: prefixQuery(text) }).catch(showError),
+    },
+  ].filter((action) => action !== false);
+  useCommands(actions);
+  useCommands(
+    [{ id: "contacts.new", group, label: t("contacts.new"), icon: Plus, shortcut: "n", run: () => setDialog("new") }],
+    canWrite,
+  );
+  usePageTitle(group);
+
+  const empty = text ? (
+    <EmptyState
+      icon={SearchX}
+      title={t("contacts.noMatches", { text })}
+      description={t(seesAll ? "contacts.noMatchesHint" : "contacts.scopeHint")}
+    />
+  ) : (
+    <EmptyState
+      icon={Users}
+      title={t("contacts.empty")}
+      description={t(seesAll ? "contacts.emptyHint" : "contacts.scopeHint")}
+      action={
+        canImport && (
+          <Button icon={Upload} onPress={() => setDialog("import")}>
+            {t("contacts.import.title")}
+          </Button>
+        )
+      }
+    />
+  );
+  return (
+    <div className={styles.page}>
+      <PageHeader title={group}>
+        {isPhone && actions.length > 0 ? (
+          <MenuTrigger>
+            <IconButton icon={Ellipsis} label={t("contacts.moreActions")} />
+            <Menu>
+              {actions.map(({ id, label, icon, run }) => (
+                <MenuItem key={id} id={id} icon={icon} onAction={run}>
+                  {label}
+                </MenuItem>
+              ))}
+            </Menu>
+          </MenuTrigger>
+        ) : (
+          actions.map(({ id, label, icon, run }) => (
+            <Button key={id} variant="ghost" icon={icon} onPress={run}>
+              {label}
+            </Button>
+          ))
+        )}
+        {canWrite && (
+          <Button variant="primary" icon={Plus} onPress={() => setDialog("new")}>
+            {t("contacts.new")}
+          </Button>
+        )}
+      </PageHeader>
+      <ListToolbar
+        label={t("contacts.search")}
+        placeholder={t("contacts.searchHint")}
+        text={text}
+        onSearch={(q) => navigate({ to: "/contacts", search: { q }, replace: true })}
+        count={count === undefined ? undefined : t("contacts.count", { count })}
+      />
+      <ContactTable query={query} showsCompany empty={empty} />
+      {dialog === "new" && (
+        <ContactDialog
+          onClose={close}
+          onCreated={({ customer: id }) => navigate({ to: "/contacts/$id", params: { id } })}
+        />
+      )}
+      {dialog === "import" && <ImportDialog onClose={close} />}
+    </div>
+  );
+}

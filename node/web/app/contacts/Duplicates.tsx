@@ -1,0 +1,35 @@
+import { Link } from "@tanstack/react-router";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { Button } from "@/ui";
+import { contactDetail, contactName } from "./display";
+import styles from "./Profile.module.css";
+import { type Contact, useDuplicates } from "./queries";
+
+/** The other contacts with the same address. Renders nothing if there are none. */
+export function Duplicates({ contact, onMerge }: { contact: Contact; onMerge: (other: Contact) => void }) {
+  const duplicates = useDuplicates(contact);
+  const canMerge = useCan("contacts:merge");
+  if (duplicates.length === 0) return null;
+  const title = t("contacts.duplicates", { count: duplicates.length });
+  return (
+    <section aria-label={title} className={styles.duplicates}>
+      <strong>{title}</strong>
+      {duplicates.map((other) => (
+        <div key={other.customer} className={styles.heading}>
+          <div className={styles.grow}>
+            <Link to="/contacts/$id" params={{ id: other.customer }}>
+              {contactName(other)}
+            </Link>
+            <p className={styles.hint}>{contactDetail(other)}</p>
+          </div>
+          {canMerge && (
+            <Button size="sm" onPress={() => onMerge(other)}>
+              {t("contacts.merge.review")}
+            </Button>
+          )}
+        </div>
+      ))}
+    </section>
+  );
+}

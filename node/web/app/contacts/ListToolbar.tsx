@@ -1,0 +1,46 @@
+import { Link } from "@tanstack/react-router";
+import { useState } from "react";
+import { t } from "@/i18n";
+import { SearchField } from "@/ui";
+import styles from "./Lists.module.css";
+
+interface ListToolbarProps {
+  label: string;
+  placeholder: string;
+  /** The search text in the URL. */
+  text: string;
+  onSearch: (text: string | undefined) => void;
+  count?: string;
+}
+
+/** The switch between contacts and companies, and the search box. */
+export function ListToolbar({ label, placeholder, text, onSearch, count }: ListToolbarProps) {
+  // The URL changes asynchronously, which would move the caret and break input methods.
+  const [typed, setTyped] = useState<string>();
+  return (
+    <div className={styles.toolbar}>
+      <nav aria-label={t("contacts.lists")} className={styles.switch}>
+        <Link to="/contacts" activeOptions={{ includeSearch: false }}>
+          {t("contacts.people")}
+        </Link>
+        <Link to="/companies" activeOptions={{ includeSearch: false }}>
+          {t("contacts.companies")}
+        </Link>
+      </nav>
+      <SearchField
+        aria-label={label}
+        placeholder={placeholder}
+        className={styles.search}
+        value={typed ?? text}
+        onBlur={() => setTyped(undefined)}
+        onChange={(value) => {
+          setTyped(value);
+          onSearch(value || undefined);
+        }}
+      />
+      <span role="status" className={styles.count}>
+        {count}
+      </span>
+    </div>
+  );
+}

@@ -1,0 +1,113 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { useInfiniteQuery } from "@tanstack/react-query";
+import { MessagesSquare } from "lucide-react";
+import { Link } from "react-aria-components";
+import { api, customerName, keys, unwrap } from "@/data";
+import { locale, t } from "@/i18n";
+import {
+  Button,
+  ChannelIcon,
+  channelLabel,
+  EmptyState,
+  ErrorState,
+  RelativeTime,
+  SkeletonRows,
+  StatusBadge,
+  Tag,
+} from "@/ui";
+import { paging } from "./queries";
+import styles from "./Timeline.module.css";
+
+const monthFormat = new Intl.DateTimeFormat(locale, { year: "numeric", month: "long" });
+
+/** The conversations of a contact or company on all channels, newest first. */
+export function Timeline({ of }: { of: { customer: string } | { company: string } }) {
+  const query = useInfiniteQuery({
+    ...paging,
+    queryKey: [...keys.lists, "timeline", of],
+    queryFn: ({ pageParam: cursor, signal }) => {
+      const page = { cursor, limit: 30 };
+      return unwrap(
+        "customer" in of
+          ? api.GET("/v1/contacts/{customer}/conversations", {
+              params: { path: of, query: { ...page, previews: true } },
+              signal,
+            })
+          : api.GET("/v1/conversations", {
+              params: { query: { ...page, ...of, sort: "started", order: "desc" } },
+              signal,
+            }),
+      );
+    },
+    getNextPageParam: (page) => page.next_cursor,
+  });
+  if (query.isPending) return <SkeletonRows count={4} />;
+  const conversations = query.data?.pages.flatMap((page) => page.conversations) ?? [];
+  if (conversations.length === 0 && !query.error && !query.hasNextPage) {
+    return (
+      <EmptyState
+        icon={MessagesSquare}
+        title={t("contacts.timeline.empty")}
+        description={t("contacts.timeline.emptyHint")}
+      />
+    );
+  }
+  return (
+    <div className={styles.timeline}>
+      {[...Map.groupBy(conversations, ({ started_at_ms }) => monthFormat.format(started_at_ms))].map(
+        ([month, items]) => (
+          <div key={month}>
+            <h3>{month}</h3>
+            <ol className={styles.items}>
+              {items.map((item) => (
+                <Item key={item.conversation} conversation={item} showsName={"company" in of} />
+              ))}
+            </ol>
+          </div>
+        ),
+      )}
+      {query.error && <ErrorState compact error={query.error} onRetry={() => query.refetch()} />}
+      {query.hasNextPage && (
+        <Button isPending={query.isFetchingNextPage} onPress={() => query.fetchNextPage()}>
+          {t("common.loadMore")}
+        </Button>
+      )}
+    </div>
+  );
+}
+
+function Item({ conversation, showsName }: { conversation: Conversation; showsName: boolean }) {
+  const { number, channel, subject, preview, status, assignee_name, tags } = conversation;
+  // The server summarizes only the conversations that the user may read regardless of whom they are serving.
+  const isRestricted = conversation.unread == null;
+  const facts = [
+    `#${number}`,
+    showsName && customerName(conversation),
+    channelLabel(channel),
+    assignee_name && t("contacts.timeline.assignee", { name: assignee_name }),
+  ];
+  return (
+    <li>
+      <span className={styles.channel}>
+        <ChannelIcon channel={channel} />
+      </span>
+      <Link href={`/conversations/${conversation.conversation}`} className={styles.item}>
+        <span className={styles.title}>
+          <span className="truncate">
+            {subject || preview?.text || t("contacts.timeline.untitled", { channel: channelLabel(channel) })}
+          </span>
+          {status && <StatusBadge status={status} />}
+        </span>
+        {isRestricted && t("contacts.timeline.restricted")}
+        {subject && preview && <span className="truncate">{preview.text}</span>}
+        <span className={styles.facts}>
+          {facts.filter(Boolean).join(" · ")}
+          {tags?.map((tag) => (
+            <Tag key={tag}>{tag}</Tag>
+          ))}
+          <RelativeTime at={conversation.started_at_ms} />
+        </span>
+      </Link>
+    </li>
+  );
+}

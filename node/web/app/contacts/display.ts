@@ -1,0 +1,54 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { customerName } from "@/data";
+import { isMessageKey, t } from "@/i18n";
+import { humanize } from "@/ui";
+import type { Contact } from "./queries";
+
+export const PHONE_CHANNELS = ["sms", "voice", "whatsapp"];
+
+/** Returns whether an ID comes from the workspace's own systems, and so means something to staff. */
+export const isExternalId = (customer: string) =>
+  !/^((email|sms|voice|channel|unverified):|(visitor|contact)-\w{20}$)/.test(customer);
+
+/** Returns the stored addresses, verified ones first, and then those that were only provided in a conversation. */
+export function allAddresses({ addresses, provided }: Contact): Schemas["ContactAddress"][] {
+  const given = Object.entries({ email: provided.email, voice: provided.phone }).flatMap(([channel, detail]) =>
+    detail ? { channel, address: detail.value, verification: detail.verification } : [],
+  );
+  return [...addresses.toSorted((a, b) => Number(b.verification.verified) - Number(a.verification.verified)), ...given];
+}
+
+export const emailOf = (contact: Contact) => allAddresses(contact).find(({ address }) => address.includes("@"));
+export const phoneOf = (contact: Contact) =>
+  allAddresses(contact).find(({ channel }) => PHONE_CHANNELS.includes(channel));
+
+/** Names a customer of whom only the ID is known. */
+export function fallbackName(customer: string): string {
+  return isExternalId(customer) || customer.startsWith("visitor-")
+    ? customerName({ customer, attributes: {} })
+    : t("contacts.unnamed");
+}
+
+export function contactName(contact: Contact): string {
+  return contact.name || (emailOf(contact) ?? phoneOf(contact))?.address || fallbackName(contact.customer);
+}
+
+/** Returns a line that tells contacts of the same name apart. */
+export function contactDetail(contact: Contact): string {
+  const main = emailOf(contact) ?? phoneOf(contact);
+  const parts = [
+    contact.name && main?.address,
+    main?.verification.verified === false && t("contacts.unverified"),
+    contact.company?.name,
+  ];
+  return parts.filter(Boolean).join(" · ");
+}
+
+export function fieldLabel(name: string): string {
+  const key = `contacts.field.${name}`;
+  return isMessageKey(key) ? t(key) : humanize(name);
+}
+
+export function fieldText(value: Schemas["Attribute"] | null | undefined): string {
+  return typeof value === "boolean" ? t(value ? "common.yes" : "common.no") : String(value ?? "");
+}

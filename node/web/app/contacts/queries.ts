@@ -1,0 +1,143 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { keepPreviousData, skipToken, useInfiniteQuery, useQuery } from "@tanstack/react-query";
+import { useEffect, useState } from "react";
+import { api, keys, queryClient, refresh, refreshLists, unwrap } from "@/data";
+
+export type Contact = Schemas["Contact"];
+export type Company = Schemas["Company"];
+export type CompanyRef = Pick<Company, "company" | "name">;
+
+const ROOT = "contacts";
+
+/** The options of an infinite query for a list with `next_cursor`. */
+export const paging = {
+  initialPageParam: undefined as string | undefined,
+  // The server does not announce changes to contacts, so a list is fetched whenever it is shown.
+  staleTime: 0,
+};
+
+/** Returns the parameters of a route under `/v1/contacts/{customer}`. */
+export const ofContact = (customer: string) => ({ params: { path: { customer } } });
+
+/** Makes the last word of search text a prefix, so that results appear while it is typed. */
+export function prefixQuery(text: string): string | undefined {
+  const trimmed = text.trim().slice(0, 199);
+  return /[\p{L}\p{N}]$/u.test(trimmed) ? `${trimmed}*` : trimmed || undefined;
+}
+
+function useSearchText(text: string) {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), 150);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return prefixQuery(settled);
+}
+
+export function useContact(customer: string | undefined) {
+  return useQuery({
+    queryKey: [ROOT, "record", "contact", customer],
+    queryFn: customer ? () => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer))) : skipToken,
+  });
+}
+
+export function useCompany(company: string | undefined) {
+  return useQuery({
+    queryKey: [ROOT, "record", "company", company],
+    queryFn: company ? () => unwrap(api.GET("/v1/companies/{company}", { params: { path: { company } } })) : skipToken,
+  });
+}
+
+export function useBlockStatus(customer: string) {
+  return useQuery({
+    queryKey: [ROOT, "record", "block", customer],
+    queryFn: () => unwrap(api.GET("/v1/contacts/{customer}/block", ofContact(customer))),
+  });
+}
+
+interface ListOptions {
+  text?: string;
+  limit?: number;
+  enabled?: boolean;
+}
+
+export function useContacts({ text = "", company, limit = 100, enabled }: ListOptions & { company?: string }) {
+  const query = { text: useSearchText(text), company, limit, sort: "recent" as const };
+  return useInfiniteQuery({
+    ...paging,
+    enabled,
+    placeholderData: keepPreviousData,
+    queryKey: [ROOT, "list", query],
+    queryFn: ({ pageParam: cursor, signal }) =>
+      unwrap(api.GET("/v1/contacts", { params: { query: { ...query, cursor } }, signal })),
+    getNextPageParam: (page) => page.next_cursor,
+  });
+}
+
+export function useCompanies({ text = "", limit = 40, enabled }: ListOptions) {
+  const query = { text: useSearchText(text), limit };
+  return useInfiniteQuery({
+    ...paging,
+    enabled,
+    placeholderData: keepPreviousData,
+    queryKey: [ROOT, "companies", query],
+    queryFn: ({ pageParam: cursor, signal }) =>
+      unwrap(api.GET("/v1/companies", { params: { query: { ...query, cursor } }, signal })),
+    getNextPageParam: (page) => page.next_cursor,
+  });
+}
+
+/** Returns the other contacts that have, or claim to have, one of this contact's addresses. */
+export function useDuplicates(contact: Contact): Contact[] {
+  const addressesOf = ({ addresses, provided }: Contact) =>
+    [...addresses.map(({ address }) => address), provided.email?.value, provided.phone?.value].flatMap(
+      (value) => value?.toLowerCase() ?? [],
+    );
+  const own = [...new Set(addressesOf(contact))].filter((address) => address.length < 198).slice(0, 5);
+  const { data = [] } = useQuery({
+    queryKey: [ROOT, "duplicates", own],
+    queryFn: async () => {
+      const search = (address: string) =>
+        unwrap(api.GET("/v1/contacts", { params: { query: { text: `"${address}"`, limit: 5 } } }));
+      const found = (await Promise.all(own.map(search))).flatMap((page) => page.customers);
+      return [...new Map(found.map((other) => [other.customer, other])).values()];
+    },
+  });
+  const ids = [contact.customer, ...contact.merged_ids];
+  return data.filter(
+    (other) => !ids.includes(other.customer) && addressesOf(other).some((address) => own.includes(address)),
+  );
+}
+
+/** Refetches everything that shows a contact. Resolves without waiting for lists, which depend on the search index. */
+export async function refreshContacts(): Promise<void> {
+  refreshLists();
+  refresh({ queryKey: keys.conversations });
+  refresh({ queryKey: [ROOT], predicate: ({ queryKey }) => queryKey[1] !== "record" });
+  await queryClient.invalidateQueries({ queryKey: [ROOT, "record"] });
+}
+
+/** Discards cached data after a deletion, so that it is not shown again while it is being refetched. */
+export function resetContacts(): void {
+  for (const queryKey of [keys.lists, keys.conversations]) queryClient.removeQueries({ queryKey, type: "inactive" });
+  void queryClient.resetQueries({ queryKey: [ROOT] });
+  refreshLists();
+}
+
+export async function updateContact(customer: string, body: Schemas["ContactUpdateRequest"]): Promise<void> {
+  await unwrap(api.PATCH("/v1/contacts/{customer}", { ...ofContact(customer), body }));
+  await refreshContacts();
+}
+
+/** Merges `other` into `customer`, or undoes that. */
+export async function setMerged(customer: string, other: string, isMerged: boolean): Promise<void> {
+  const path = isMerged ? "/v1/contacts/{customer}/merge" : "/v1/contacts/{customer}/unmerge";
+  await unwrap(api.POST(path, { ...ofContact(customer), body: { merged_id: other } }));
+  await refreshContacts();
+}
+
+export async function setBlocked(customer: string, isBlocked: boolean): Promise<void> {
+  const path = "/v1/contacts/{customer}/block";
+  await unwrap(isBlocked ? api.PUT(path, { ...ofContact(customer), body: {} }) : api.DELETE(path, ofContact(customer)));
+  await refreshContacts();
+}

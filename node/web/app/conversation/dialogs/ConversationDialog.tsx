@@ -1,0 +1,29 @@
+import type { ComponentType } from "react";
+import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
+import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
+import type { ConversationDialogProps } from "./FormDialog";
+import { MergeDialog } from "./MergeDialog";
+import { InviteDialog, TransferDialog } from "./transfer";
+
+const DIALOGS = {
+  resolve: ResolveDialog,
+  spam: SpamDialog,
+  subject: SubjectDialog,
+  summary: SummaryDialog,
+  transfer: TransferDialog,
+  consult: (props) => <InviteDialog {...props} kind="consult" />,
+  conference: (props) => <InviteDialog {...props} kind="conference" />,
+  external: ExternalDialog,
+  channel: ChannelDialog,
+  emailTranscript: EmailTranscriptDialog,
+  health: HealthDialog,
+  merge: MergeDialog,
+} satisfies Record<string, ComponentType<ConversationDialogProps>>;
+
+export type DialogName = keyof typeof DIALOGS;
+
+/** The entry point of the header's dialogs, which are loaded together on first use. */
+export function ConversationDialog({ name, ...props }: ConversationDialogProps & { name: DialogName }) {
+  const Dialog = DIALOGS[name];
+  return <Dialog {...props} />;
+}

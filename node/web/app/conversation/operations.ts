@@ -1,0 +1,86 @@
+import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
+import {
+  api,
+  command,
+  conversationQuery,
+  errorMessage,
+  getSession,
+  queryClient,
+  unwrap,
+  updateConversation,
+  useAgentState,
+} from "@/data";
+import { t } from "@/i18n";
+import { toast } from "@/ui";
+import { accessTo } from "./access";
+import { pathOf } from "./queries";
+
+/** Runs an action, and shows its failure as a toast. */
+export async function attempt(action: () => unknown): Promise<void> {
+  try {
+    await action();
+  } catch (error) {
+    toast.error(errorMessage(error));
+  }
+}
+
+/** Returns the update that brings back a conversation's present status. */
+export function statusSnapshot({ status, snoozed_until_ms, spam }: Conversation): ConversationUpdate {
+  return { status, snoozed_until_ms, spam };
+}
+
+/** Applies an update, and shows `message` with an Undo button. Throws an `ApiError`. */
+export async function updateWithUndo(before: Conversation, update: ConversationUpdate, message: string): Promise<void> {
+  const after = await updateConversation(before.conversation, update);
+  const inverse = statusSnapshot(before);
+  if (after.assignee !== before.assignee || "assignee" in update) inverse.assignee = before.assignee ?? null;
+  if (after.team !== before.team) inverse.team = before.team ?? null;
+  if (update.queue) inverse.queue = before.queue;
+  toast(message, { undo: () => attempt(() => updateConversation(before.conversation, inverse)) });
+}
+
+/** Resolves an email or messaging conversation, with Undo. */
+export function resolve(conversation: Conversation, disposition?: string): Promise<void> {
+  return updateWithUndo(
+    conversation,
+    { status: "resolved", disposition },
+    t("conversation.done.resolved", { number: conversation.number }),
+  );
+}
+
+/** Live work needs a presence. Away provides one without attracting offers. */
+async function ensurePresence(reason: string): Promise<void> {
+  if (useAgentState.getState().presence === "offline")
+    await command({ type: "sign_in", presence: { state: "away", reason } });
+}
+
+/** Makes the user the assignee. Throws `already_assigned` if a colleague took an unassigned conversation first. */
+export async function claim(current: Conversation, update?: ConversationUpdate): Promise<void> {
+  const { conversation, epoch } = current;
+  if (accessTo(current, getSession()).isOffered && epoch != null) {
+    await command({ type: "accept", conversation, epoch });
+    await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
+    return;
+  }
+  if (current.live) await ensurePresence("busy");
+  await updateConversation(conversation, { ...update, assignee: getSession().agent, if_unassigned: !current.assignee });
+}
+
+/** Joins a conversation as a supervisor, or changes the role. */
+export async function supervise({ conversation }: Conversation, role: Schemas["ParticipantRole"]): Promise<void> {
+  await ensurePresence("monitoring");
+  await command({ type: "join", conversation, role });
+}
+
+/** Saves the transcript, including internal notes, as a text file. */
+export async function downloadTranscript(conversation: Conversation): Promise<void> {
+  const blob = await unwrap(
+    api.GET("/v1/conversations/{conversation}/export", {
+      params: { ...pathOf(conversation), query: { format: "text" } },
+      parseAs: "blob",
+    }),
+  );
+  const href = URL.createObjectURL(blob);
+  Object.assign(document.createElement("a"), { href, download: `conversation-${conversation.number}.txt` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,170 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { CalendarClock, UserRoundX } from "lucide-react";
+import { type ReactNode, useState } from "react";
+import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
+import { errorMessage, useDirectory, useResources, useSession } from "@/data";
+import { locale, t } from "@/i18n";
+import {
+  Avatar,
+  formatTime,
+  Menu,
+  MenuItem,
+  MenuSeparator,
+  MenuTrigger,
+  Picker,
+  type PickerItem,
+  TextField,
+} from "@/ui";
+import { FormDialog } from "./dialogs/FormDialog";
+import { snoozePresets } from "./snoozePresets";
+
+const NO_ASSIGNEE = "none";
+const SNOOZE_MAX_MS = 366 * 86_400_000;
+const weekdayTime = new Intl.DateTimeFormat(locale, { weekday: "short", hour: "numeric", minute: "2-digit" });
+
+interface TriggerProps {
+  /** The button that opens the list. */
+  children: ReactNode;
+  isOpen?: boolean;
+  onOpenChange?: (isOpen: boolean) => void;
+}
+
+/** Returns a list item with an agent's avatar and status. */
+export function agentItem({ agent, name, presence, bot }: Schemas["Directory"]["agents"][number]): PickerItem {
+  const status = statusOf(presence);
+  const leading = <Avatar name={name} size="sm" kind={bot ? "bot" : "person"} presence={STATUS_DOTS[status.state]} />;
+  return { id: agent, label: name, leading, trailing: statusName(status) };
+}
+
+/** Chooses an agent ID, or `null` to unassign. The user is listed first. */
+export function AssigneePicker({
+  value,
+  onChange,
+  ...props
+}: TriggerProps & { value?: string | null; onChange: (agent: string | null) => void }) {
+  const me = useSession().agent;
+  const agents =
+    useDirectory()
+      .data?.agents.filter(({ disabled }) => !disabled)
+      .map(agentItem) ?? [];
+  const items = [
+    ...agents.filter(({ id }) => id === me).map((item) => ({ ...item, trailing: t("common.you") })),
+    { id: NO_ASSIGNEE, label: t("conversation.unassigned"), leading: <UserRoundX width={24} /> },
+    ...agents.filter(({ id }) => id !== me),
+  ];
+  const selected = value === undefined ? [] : [value ?? NO_ASSIGNEE];
+  return (
+    <Picker
+      {...props}
+      label={t("conversation.assignTo")}
+      items={items}
+      selected={selected}
+      onSelect={(id) => selected.includes(id) || onChange(id === NO_ASSIGNEE ? null : id)}
+    />
+  );
+}
+
+/** Adds and removes tags. Archived and deleted tags are listed only while they are in `value`. */
+export function TagPicker({
+  value,
+  onToggle,
+  ...props
+}: TriggerProps & { value: readonly string[]; onToggle: (tag: string, isSelected: boolean) => void }) {
+  const { data = [], error } = useResources("tag");
+  const active = new Map(
+    data.filter(({ resource }) => !resource.archived).map(({ name, resource }) => [name, resource]),
+  );
+  const items = [...new Set([...active.keys(), ...value])].map((id) => ({
+    id,
+    label: id,
+    description: active.get(id)?.description,
+  }));
+  const whyEmpty = error ? errorMessage(error) : t("conversation.noTags");
+  return (
+    <Picker
+      {...props}
+      multiple
+      label={t("conversation.tags")}
+      items={items}
+      selected={value}
+      emptyText={items.length ? undefined : whyEmpty}
+      onSelect={(tag) => onToggle(tag, !value.includes(tag))}
+    />
+  );
+}
+
+interface SnoozeProps {
+  /** Receives the end of the snooze in Unix milliseconds. */
+  onSnooze: (until: number) => void;
+}
+
+function PresetItems({ onSnooze }: SnoozeProps) {
+  const now = new Date();
+  return (["quarterHour", "hour", "threeHours", "tomorrow", "nextWeek"] as const).map((preset) => {
+    const at = snoozePresets(now)[preset];
+    return (
+      <MenuItem
+        key={preset}
+        trailing={new Date(at).getDate() === now.getDate() ? formatTime(at) : weekdayTime.format(at)}
+        onAction={() => onSnooze(snoozePresets(new Date())[preset])}
+      >
+        {t(`conversation.snooze.${preset}`)}
+      </MenuItem>
+    );
+  });
+}
+
+function CustomSnoozeDialog({ onSnooze, onClose }: SnoozeProps & { onClose: () => void }) {
+  const [value, setValue] = useState(() => {
+    const { tomorrow } = snoozePresets(new Date());
+    return new Date(tomorrow - new Date(tomorrow).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+  });
+  function validate(text: string) {
+    const ahead = Date.parse(text) - Date.now();
+    return ahead > 0 && ahead <= SNOOZE_MAX_MS ? null : t("conversation.snooze.invalid");
+  }
+  return (
+    <FormDialog
+      title={t("conversation.snooze.title")}
+      description={t("conversation.snooze.description")}
+      submitLabel={t("conversation.action.snooze")}
+      onSubmit={() => onSnooze(Date.parse(value))}
+      onClose={onClose}
+    >
+      <TextField
+        type="datetime-local"
+        label={t("conversation.snooze.time")}
+        value={value}
+        onChange={setValue}
+        validate={validate}
+        autoFocus
+      />
+    </FormDialog>
+  );
+}
+
+/** Chooses a snooze time, from presets or freely. `extraItems` follow the presets. */
+export function SnoozeMenu({
+  onSnooze,
+  children,
+  extraItems,
+  ...props
+}: TriggerProps & SnoozeProps & { extraItems?: ReactNode }) {
+  const [isCustom, setCustom] = useState(false);
+  return (
+    <>
+      <MenuTrigger {...props}>
+        {children}
+        <Menu placement="bottom end">
+          <PresetItems onSnooze={onSnooze} />
+          {extraItems}
+          <MenuSeparator />
+          <MenuItem icon={CalendarClock} onAction={() => setCustom(true)}>
+            {t("conversation.snooze.custom")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      {isCustom && <CustomSnoozeDialog onSnooze={onSnooze} onClose={() => setCustom(false)} />}
+    </>
+  );
+}

@@ -1,0 +1,111 @@
+import { Lexer, type MarkedToken, type Token } from "marked";
+import { createElement, Fragment, type ReactNode } from "react";
+import { safeUrl, splitLinks } from "../links";
+import styles from "./Markdown.module.css";
+
+const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"', "#39": "'", nbsp: "\u00a0" };
+const decode = (text: string) =>
+  text.replace(/&(amp|lt|gt|quot|#39|nbsp);/g, (all, name: string) => ENTITIES[name] ?? all);
+
+/** Renders a list that is never reordered, and so needs no keys. */
+export const sequence = (nodes: ReactNode[]) => createElement(Fragment, null, ...nodes);
+
+/** A link that opens in a new tab. Renders only its children if the address is unsafe. */
+export function ExternalLink({ href, children }: { href?: string; children: ReactNode }) {
+  const url = safeUrl(href);
+  if (!url) return children;
+  return (
+    <a href={url} title={url} target="_blank" rel="noopener noreferrer">
+      {children}
+    </a>
+  );
+}
+
+function highlight(text: string, mentions: string[]): ReactNode {
+  const literals = ["[redacted]", ...mentions.map((name) => `@${name}`)].sort((a, b) => b.length - a.length);
+  const pattern = new RegExp(
+    `(${literals.map((literal) => literal.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&")).join("|")})`,
+  );
+  const mark = (run: string) => <span className={run.startsWith("@") ? styles.mention : styles.redacted}>{run}</span>;
+  return sequence(text.split(pattern).map((run, index) => (index % 2 ? mark(run) : run)));
+}
+
+function renderTokens(tokens: Token[], mentions: string[]): ReactNode {
+  // Without lexer extensions, all tokens are built-in ones.
+  return sequence(tokens.map((token) => renderToken(token as MarkedToken, mentions)));
+}
+
+function renderToken(token: MarkedToken, mentions: string[]): ReactNode {
+  const children = "tokens" in token && token.tokens ? renderTokens(token.tokens, mentions) : undefined;
+  switch (token.type) {
+    case "space":
+      return null;
+    case "text":
+      return children ?? highlight(decode(token.text), mentions);
+    case "escape":
+      return token.text;
+    case "paragraph":
+      return <p>{children}</p>;
+    case "heading":
+      return (
+        <p>
+          <strong>{children}</strong>
+        </p>
+      );
+    case "strong":
+    case "em":
+    case "del":
+    case "blockquote":
+    case "br":
+    case "hr":
+      return createElement(token.type, null, children);
+    case "codespan":
+      return <code>{token.text}</code>;
+    case "code":
+      return <pre>{token.text}</pre>;
+    case "table":
+      return <pre>{token.raw}</pre>;
+    case "list":
+      return token.ordered ? (
+        <ol start={Number(token.start)}>{renderTokens(token.items, mentions)}</ol>
+      ) : (
+        <ul>{renderTokens(token.items, mentions)}</ul>
+      );
+    case "list_item":
+      return <li>{children}</li>;
+    case "link":
+      return <ExternalLink href={token.href}>{children}</ExternalLink>;
+    // Loading a remote image would tell its sender when and where the message was read.
+    case "image":
+      return <ExternalLink href={token.href}>{token.text || token.href}</ExternalLink>;
+    default:
+      return token.raw;
+  }
+}
+
+interface TextProps {
+  text: string;
+  /** Names to highlight where they follow an `@`. */
+  mentions?: string[];
+}
+
+/** Untrusted Markdown. Embedded HTML is shown as text. */
+export function Markdown({ text, mentions = [] }: TextProps) {
+  return (
+    <div className={styles.prose} dir="auto">
+      {renderTokens(Lexer.lex(text, { gfm: true, breaks: true }), mentions)}
+    </div>
+  );
+}
+
+/** Plain text with its line breaks, and with web addresses as links. */
+export function PlainText({ text, mentions = [] }: TextProps) {
+  const render = (run: { text: string; href?: string }) => (
+    <ExternalLink href={run.href}>{highlight(run.text, mentions)}</ExternalLink>
+  );
+  return (
+    <div className={styles.prose} dir="auto">
+      {sequence(splitLinks(text).map(render))}
+    </div>
+  );
+}

@@ -1,0 +1,261 @@
+import type { Party, TranscriptEntry } from "@kaiwa/sdk";
+import { useMutation } from "@tanstack/react-query";
+import { Check, CheckCheck, CircleAlert, Clock, Copy, Download, Ellipsis, Eraser, Lock } from "lucide-react";
+import { type ReactNode, useState } from "react";
+import { prepareReply } from "@/composer/send";
+import { VerificationMark } from "@/contacts/VerificationMark";
+import {
+  apiUrl,
+  discardMessage,
+  errorMessage,
+  retryMessage,
+  sendMessage,
+  type UnsentMessage,
+  useCan,
+  useConversation,
+  useDirectory,
+  useNames,
+  useSession,
+} from "@/data";
+import { t } from "@/i18n";
+import { Avatar, Button, copyText, formatDateTime, formatTime, Menu, MenuItem, MenuTrigger } from "@/ui";
+import { accessTo } from "../access";
+import { parseBody } from "../body";
+import { RedactDialog } from "../dialogs/RedactDialog";
+import { attempt } from "../operations";
+import { Attachment, fileUrl } from "./Attachment";
+import { describeFailure, partyName } from "./events";
+import styles from "./Message.module.css";
+import { MessageBody } from "./MessageBody";
+import type { Receipt, Row, Tone } from "./rows";
+
+const RECEIPT_ICONS = { queued: Clock, sent: Check, delivered: CheckCheck, read: CheckCheck };
+
+/** A time of day, with the full date on hover. */
+export function Time({ at }: { at: number }) {
+  return (
+    <time dateTime={new Date(at).toISOString()} title={formatDateTime(at)}>
+      {formatTime(at)}
+    </time>
+  );
+}
+
+interface BubbleProps {
+  tone: Tone;
+  name: string;
+  at: number;
+  startsGroup: boolean;
+  isBot?: boolean;
+  menu?: ReactNode;
+  footer?: ReactNode;
+  children: ReactNode;
+}
+
+function Bubble({ tone, name, at, startsGroup, isBot, menu, footer, children }: BubbleProps) {
+  return (
+    <article className={styles.message} data-kind={tone} aria-label={name}>
+      {startsGroup && (
+        <div className={styles.byline}>
+          <Avatar name={name} size="sm" kind={isBot ? "bot" : "person"} className={styles.avatar} />
+          <strong className="truncate">{name}</strong> <Time at={at} />
+        </div>
+      )}
+      <div className={styles.bubble} title={startsGroup ? undefined : formatDateTime(at)}>
+        {tone !== "incoming" && tone !== "outgoing" && (
+          <p className={styles.private}>
+            <Lock size={12} />
+            {t(`conversation.private.${tone}`)}
+          </p>
+        )}
+        {children}
+        {menu}
+      </div>
+      {footer}
+    </article>
+  );
+}
+
+function ReceiptMark({ receipt }: { receipt: Receipt }) {
+  const Icon = RECEIPT_ICONS[receipt];
+  return (
+    <p className={styles.status} data-state={receipt}>
+      <Icon size={13} />
+      {t(`conversation.receipt.${receipt}`)}
+    </p>
+  );
+}
+
+function Failure({ children }: { children: ReactNode }) {
+  return (
+    <p className={styles.status} data-state="failed">
+      <CircleAlert size={13} />
+      {children}
+    </p>
+  );
+}
+
+function Undelivered({ entry: { conversation, content }, reason }: { entry: TranscriptEntry; reason: string }) {
+  const session = useSession();
+  const current = useConversation(conversation).data;
+  const resend = useMutation({
+    mutationFn: async (body: UnsentMessage["body"]) => {
+      await prepareReply(conversation);
+      await sendMessage({ type: "message", conversation, body });
+    },
+  });
+  const canResend = current && !current.merged_into && !current.spam && accessTo(current, session).canReply;
+  return (
+    <>
+      <Failure>{resend.error ? errorMessage(resend.error) : describeFailure(reason)}</Failure>
+      {canResend && content.kind === "message" && "agent" in content.author && !resend.isSuccess && (
+        <div className={styles.status}>
+          <Button size="sm" isPending={resend.isPending} onPress={() => resend.mutate(content.body)}>
+            {t("conversation.sendAgain")}
+          </Button>
+        </div>
+      )}
+    </>
+  );
+}
+
+function MessageMenu({ row: { entry, source } }: { row: Row }) {
+  const canRedact = useCan("data:erase");
+  const [isRedacting, setRedacting] = useState(false);
+  const body = "body" in entry.content ? entry.content.body : undefined;
+  if (!canRedact && !source) return null;
+  return (
+    <>
+      <MenuTrigger>
+        <Button
+          variant="ghost"
+          size="sm"
+          icon={Ellipsis}
+          className={styles.menu}
+          aria-label={t("conversation.messageActions")}
+        />
+        <Menu>
+          {body && (
+            <MenuItem icon={Copy} onAction={() => copyText(parseBody(body).text)}>
+              {t("common.copy")}
+            </MenuItem>
+          )}
+          {source && (
+            <MenuItem
+              icon={Download}
+              onAction={() => attempt(async () => open(apiUrl(await fileUrl(source.file)), "_blank", "noopener"))}
+            >
+              {t("conversation.downloadOriginal")}
+            </MenuItem>
+          )}
+          {canRedact && (
+            <MenuItem icon={Eraser} isDanger onAction={() => setRedacting(true)}>
+              {t("conversation.redact.title")}
+            </MenuItem>
+          )}
+        </Menu>
+      </MenuTrigger>
+      {isRedacting && <RedactDialog entry={entry} onClose={() => setRedacting(false)} />}
+    </>
+  );
+}
+
+interface MessageProps {
+  row: Row;
+  author: Party;
+  tone: Tone;
+  /** The customer's display name. */
+  customer: string;
+  receipt?: Receipt;
+  isEmail: boolean;
+  translates: boolean;
+}
+
+/** A stored message, note, whisper or file. */
+export function Message({ row, author, tone, customer, receipt, isEmail, translates }: MessageProps) {
+  const {
+    entry: { content, at_ms },
+    sender,
+    failure,
+  } = row;
+  const agents = useDirectory().data?.agents;
+  const isBot =
+    author.role === "system" || ("agent" in author && agents?.some(({ agent, bot }) => bot && agent === author.agent));
+  const footer =
+    failure === undefined ? (
+      receipt && <ReceiptMark receipt={receipt} />
+    ) : (
+      <Undelivered entry={row.entry} reason={failure} />
+    );
+  return (
+    <Bubble
+      tone={tone}
+      name={partyName(author, useNames(), customer)}
+      at={at_ms}
+      startsGroup={row.startsGroup}
+      isBot={isBot}
+      menu={<MessageMenu row={row} />}
+      footer={footer}
+    >
+      {sender && (
+        <div className={styles.envelope}>
+          <p>
+            {t("conversation.from", { address: sender.address })}
+            <VerificationMark verification={sender.verification} />
+          </p>
+          {sender.reply_to && (
+            <p>
+              {t("conversation.replyTo", { address: sender.reply_to })}
+              <VerificationMark verification={{ verified: false, source: "reply_to" }} />
+            </p>
+          )}
+        </div>
+      )}
+      {content.kind === "file" && <Attachment file={content} />}
+      {"body" in content && (
+        <MessageBody
+          body={content.body}
+          isExternal={tone === "incoming" || tone === "thirdParty"}
+          foldsQuotes={Boolean(sender) || (isEmail && tone === "incoming")}
+          hasMentions={tone === "note"}
+          translates={translates && content.kind === "message"}
+        />
+      )}
+    </Bubble>
+  );
+}
+
+/** A message of the user's that the server has not stored yet, or has rejected. */
+export function PendingMessage({ message, startsGroup }: { message: UnsentMessage; startsGroup: boolean }) {
+  const { id, type, body, state, error } = message;
+  async function retry() {
+    if (type === "message") await prepareReply(message.conversation);
+    retryMessage(id);
+  }
+  const footer =
+    state !== "failed" ? (
+      <ReceiptMark receipt="queued" />
+    ) : (
+      <>
+        <Failure>{t("conversation.notSent", { reason: errorMessage(error) })}</Failure>
+        <div className={styles.status}>
+          <Button size="sm" variant="ghost" onPress={() => discardMessage(id)}>
+            {t("conversation.discard")}
+          </Button>
+          <Button size="sm" onPress={() => attempt(retry)}>
+            {t("common.retry")}
+          </Button>
+        </div>
+      </>
+    );
+  return (
+    <Bubble
+      tone={type === "message" ? "outgoing" : type}
+      name={useSession().name}
+      at={message.at_ms}
+      startsGroup={startsGroup}
+      footer={footer}
+    >
+      <MessageBody body={body} />
+    </Bubble>
+  );
+}

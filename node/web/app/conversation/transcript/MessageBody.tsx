@@ -1,0 +1,132 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { useQuery } from "@tanstack/react-query";
+import { Sticker, TextCursorInput } from "lucide-react";
+import { memo, type ReactNode } from "react";
+import { errorMessage, useDirectory } from "@/data";
+import { language, t } from "@/i18n";
+import { Badge } from "@/ui";
+import { parseBody } from "../body";
+import { translate } from "../queries";
+import { ExternalLink, Markdown, PlainText, sequence } from "./Markdown";
+import styles from "./Message.module.css";
+import { splitQuoted } from "./quotes";
+
+let lastTranslation: Promise<unknown> = Promise.resolve();
+
+/** Translates one message at a time, so that opening a conversation does not flood the model. */
+function translateInTurn(text: string, signal: AbortSignal): Promise<string> {
+  const result = lastTranslation.then(() => {
+    signal.throwIfAborted();
+    return translate(text, language);
+  });
+  lastTranslation = Promise.allSettled([result]);
+  return result;
+}
+
+function Fold({ label, children }: { label: string; children: ReactNode }) {
+  return (
+    <details className={styles.fold}>
+      <summary>{label}</summary>
+      {children}
+    </details>
+  );
+}
+
+function Translated({ text, children }: { text: string; children: ReactNode }) {
+  const { data, error } = useQuery({
+    queryKey: ["translation", text],
+    queryFn: ({ signal }) => translateInTurn(text, signal),
+    staleTime: "static",
+    gcTime: 1_800_000,
+    retry: false,
+  });
+  if (data && data !== text)
+    return (
+      <>
+        <PlainText text={data} />
+        <Fold label={t("conversation.original")}>{children}</Fold>
+      </>
+    );
+  return (
+    <>
+      {children}
+      {error && <Fold label={t("conversation.notTranslated")}>{errorMessage(error)}</Fold>}
+    </>
+  );
+}
+
+function Place({ uri }: { uri: string }) {
+  const [, latitude, longitude] = /^geo:(-?[\d.]+),(-?[\d.]+)/.exec(uri) ?? [];
+  if (!latitude) return <p>{uri}</p>;
+  return (
+    <ExternalLink href={`https://www.openstreetmap.org/?mlat=${latitude}&mlon=${longitude}`}>
+      {t("composer.location")} ({latitude}, {longitude})
+    </ExternalLink>
+  );
+}
+
+interface MessageBodyProps {
+  body: Schemas["Text"];
+  /** Shows Markdown as plain text. Parsing a crafted message would freeze the page for many seconds. */
+  isExternal?: boolean;
+  foldsQuotes?: boolean;
+  hasMentions?: boolean;
+  translates?: boolean;
+}
+
+/** The content of a plain, Markdown or rich message. */
+export const MessageBody = memo(function MessageBody({
+  body,
+  isExternal,
+  foldsQuotes,
+  hasMentions,
+  translates,
+}: MessageBodyProps) {
+  const agents = useDirectory().data?.agents;
+  const { choices = [], cards = [], form = [], ...parts } = parseBody(body);
+  const { text, quoted } = foldsQuotes ? splitQuoted(parts.text) : { text: parts.text, quoted: "" };
+  const mentions = hasMentions
+    ? agents?.map(({ name }) => name).filter((name) => text.includes(`@${name}`))
+    : undefined;
+  const Text = parts.isMarkdown && !isExternal ? Markdown : PlainText;
+  const content = <Text text={text} mentions={mentions} />;
+  return (
+    <>
+      {translates && text && !parts.original ? <Translated text={text}>{content}</Translated> : content}
+      {parts.original && (
+        <Fold label={t("conversation.original")}>
+          <PlainText text={parts.original} />
+        </Fold>
+      )}
+      {quoted && (
+        <Fold label={t("conversation.quoted")}>
+          <Text text={quoted} />
+        </Fold>
+      )}
+      {parts.place && <Place uri={parts.place} />}
+      {sequence(cards.map(renderCard))}
+      <div className={styles.choices}>
+        {parts.hasSticker && <Badge icon={Sticker}>{t("composer.sticker")}</Badge>}
+        {[...new Set(choices)].map((choice) => (
+          <span key={choice}>{choice}</span>
+        ))}
+        {[...new Set(form)].map((label) => (
+          <Badge key={label} icon={TextCursorInput}>
+            {label}
+          </Badge>
+        ))}
+      </div>
+    </>
+  );
+});
+
+function renderCard({ title, text, link }: { title?: string; text?: string; link?: string }) {
+  return (
+    <div className={styles.card}>
+      <strong>
+        <ExternalLink href={link}>{title ?? link}</ExternalLink>
+      </strong>
+      <p>{text}</p>
+    </div>
+  );
+}

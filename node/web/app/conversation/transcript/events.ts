@@ -1,0 +1,105 @@
+import type { EntryContent, Party, Schemas } from "@kaiwa/sdk";
+import type { useNames } from "@/data";
+import { t } from "@/i18n";
+import { channelLabel, formatDateTime, priorityLabel } from "@/ui";
+
+type Names = ReturnType<typeof useNames>;
+
+/** Returns the display name of an author. `customer` is the name of the conversation's customer. */
+export function partyName(party: Party, names: Names, customer = ""): string {
+  if (party.role === "customer") return customer;
+  if (party.role === "external") return party.name;
+  if (party.role === "third_party") return party.address;
+  if ("agent" in party && party.agent) return names.agentName(party.agent);
+  return ("api_key" in party && party.api_key) || t("conversation.system");
+}
+
+/** Describes an `undelivered` entry. The server marks an unknown outcome only by the start of the reason. */
+export function describeFailure(why: string): string {
+  const reason = why.replace(/^it may have been sent: /, "");
+  const outcome = t(reason === why ? "conversation.notDelivered" : "conversation.notConfirmed");
+  return reason ? `${outcome}: ${reason}` : outcome;
+}
+
+function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: Names): string {
+  const name = partyName(by, names);
+  switch (change.field) {
+    case "priority":
+      return t("conversation.event.priority", { name, value: priorityLabel(change.value) });
+    case "team":
+      return t(change.value ? "conversation.event.team" : "conversation.event.noTeam", { name, value: change.value });
+    case "subject":
+      return t("conversation.event.subject", { name });
+    case "spam":
+      return t(change.value ? "conversation.event.spam" : "conversation.event.notSpam", { name });
+    case "assignee":
+      return change.value
+        ? t("conversation.event.assigned", { name: names.agentName(change.value) })
+        : t("conversation.unassigned");
+    case "snoozed_until_ms":
+      return change.value
+        ? t("conversation.event.snoozed", { name, time: formatDateTime(change.value) })
+        : t("conversation.event.woke");
+    default:
+      return t("conversation.event.unknown");
+  }
+}
+
+/** Returns one line about an entry that is not a message. Kinds from a newer server get a generic line. */
+export function describeEvent(content: EntryContent, names: Names): string {
+  const name = "agent" in content ? names.agentName(content.agent) : "";
+  switch (content.kind) {
+    case "joined":
+      return t("conversation.event.assigned", { name: content.name ?? name });
+    case "took_over":
+      return t("conversation.event.tookOver", { name });
+    case "left":
+      return t("conversation.event.left", { name, reason: content.reason ?? "" });
+    case "moved":
+      return t("conversation.event.moved", { queue: names.queueName(content.queue) });
+    case "paused":
+      return t("conversation.event.paused");
+    case "resumed":
+      return t("conversation.event.resumed");
+    case "closed":
+      return t(content.outcome.includes("abandoned") ? "conversation.event.abandoned" : "conversation.event.closed");
+    case "reopened":
+      return t("conversation.event.reopened");
+    case "participant_joined":
+      return t("conversation.event.joined", { name, role: content.as_role });
+    case "participant_left":
+      return t("conversation.event.participantLeft", { name });
+    case "external_participant":
+      return t(content.joined ? "conversation.event.joined" : "conversation.event.participantLeft", {
+        name: content.name,
+        role: "external",
+      });
+    case "scheduled":
+      return t(content.agent ? "conversation.event.scheduledFor" : "conversation.event.scheduled", {
+        name,
+        time: formatDateTime(content.at_ms),
+      });
+    case "callback_requested":
+      return t("conversation.event.callback", { contact: content.contact });
+    case "identified":
+      return t("conversation.event.identified");
+    case "rated":
+      return [t("conversation.event.rated", { rating: content.rating }), content.comment].filter(Boolean).join(": ");
+    case "undelivered":
+      return describeFailure(content.why);
+    case "sender":
+      return t("conversation.from", { address: content.address });
+    case "redacted":
+      return t("conversation.event.redacted");
+    case "channel_changed":
+      return t("conversation.event.channel", { channel: channelLabel(content.channel) });
+    case "merged":
+      return t(content.direction === "from" ? "conversation.event.mergedFrom" : "conversation.event.mergedInto", {
+        number: content.number,
+      });
+    case "updated":
+      return describeUpdate(content, names);
+    default:
+      return t("conversation.event.unknown");
+  }
+}

@@ -1,0 +1,97 @@
+import type { Schemas, TranscriptEntry } from "@kaiwa/sdk";
+
+/** Consecutive messages of one author form a group if they are at most this far apart. */
+const GROUP_GAP_MS = 5 * 60_000;
+
+/** A transcript entry, with the information that other entries add to it. */
+export interface Row {
+  entry: TranscriptEntry;
+  startsDay: boolean;
+  startsGroup: boolean;
+  sender?: Schemas["EntryContentSender"];
+  /** The stored original of an email. */
+  source?: Schemas["EntryContentFile"];
+  /** The reason why delivery failed. */
+  failure?: string;
+}
+
+/** Returns the author of a message, note, whisper or file, or `undefined` for an event. */
+export function authorOf({ content }: TranscriptEntry): Schemas["Party"] | undefined {
+  if (content.kind === "message" || content.kind === "file") return content.author;
+  if (content.kind === "whisper") return { role: "agent", agent: content.agent };
+  if (content.kind !== "note") return undefined;
+  return content.agent ? { role: "agent", agent: content.agent } : { role: "supervisor", api_key: content.api_key };
+}
+
+/** How a message is presented. Customers see only `incoming` and `outgoing` ones. */
+export type Tone = "incoming" | "outgoing" | "note" | "whisper" | "thirdParty";
+
+/** Returns the tone of an entry, or `undefined` for an event. */
+export function toneOf(entry: TranscriptEntry): Tone | undefined {
+  const { content } = entry;
+  if (content.kind === "note" || content.kind === "whisper") return content.kind;
+  if (content.kind === "file" && content.private) return "note";
+  const role = authorOf(entry)?.role;
+  if (role === "third_party") return "thirdParty";
+  return role && (role === "customer" || role === "external" ? "incoming" : "outgoing");
+}
+
+const groupOf = (entry: TranscriptEntry) =>
+  `${entry.conversation} ${toneOf(entry)} ${Object.values(authorOf(entry) ?? {}).sort()}`;
+const dayOf = (entry: TranscriptEntry) => new Date(entry.at_ms).toDateString();
+
+/** Groups entries, and folds those that describe a message, such as a delivery failure, into its row. */
+export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
+  const rows = new Map<number, Row>();
+  let last: Row | undefined;
+  let lastMessage: Row | undefined;
+  for (const entry of entries) {
+    const { content } = entry;
+    const target = "of" in content ? rows.get(content.of) : undefined;
+    if (content.kind === "sender" && target) {
+      Object.assign(target, { sender: content, startsGroup: true });
+    } else if (content.kind === "undelivered" && target) {
+      target.failure = content.why;
+    } else if (content.kind === "file" && content.name === "mail.eml" && lastMessage?.sender && !lastMessage.source) {
+      lastMessage.source = content;
+    } else {
+      const startsDay = !last || dayOf(last.entry) !== dayOf(entry);
+      const continues =
+        last && groupOf(last.entry) === groupOf(entry) && entry.at_ms - last.entry.at_ms <= GROUP_GAP_MS;
+      last = { entry, startsDay, startsGroup: startsDay || !continues };
+      rows.set(entry.seq, last);
+      if (content.kind === "message") lastMessage = last;
+    }
+  }
+  return [...rows.values()];
+}
+
+/** Events that carry something an agent must not miss. */
+const PROMINENT = ["merged", "rated", "undelivered", "callback_requested", "channel_changed"];
+const isRoutine = (row?: Row) =>
+  row && !row.startsDay && !authorOf(row.entry) && !PROMINENT.includes(row.entry.content.kind);
+
+/** Splits rows into `[start, end)` ranges. A range of several rows is a run of routine events without its last one. */
+export function foldEvents(rows: Row[]): [start: number, end: number][] {
+  const ranges: [number, number][] = [];
+  for (let start = 0; start < rows.length; ) {
+    let end = start + 1;
+    while (isRoutine(rows[start]) && isRoutine(rows[end]) && isRoutine(rows[end + 1])) end++;
+    ranges.push([start, end]);
+    start = end;
+  }
+  return ranges;
+}
+
+/** The progress of an outgoing message. `queued` means stored, but not yet accepted by the channel's provider. */
+export type Receipt = "queued" | "sent" | "delivered" | "read";
+
+/** Returns how far a row's message has come, or `undefined` if it is not outgoing or has failed. */
+export function receiptOf(row: Row, cursors: Schemas["ReadCursor"][], usesProvider: boolean): Receipt | undefined {
+  // Cursors only move forward, so a later success would make a failed message look delivered.
+  if (row.failure !== undefined || toneOf(row.entry) !== "outgoing") return undefined;
+  const reached = (role: string) => cursors.some(({ reader, seq }) => reader.role === role && seq >= row.entry.seq);
+  if (reached("customer")) return "read";
+  if (reached("device")) return "delivered";
+  return reached("provider") || !usesProvider ? "sent" : "queued";
+}

@@ -1,0 +1,57 @@
+import { useCallback, useLayoutEffect, useRef, useState } from "react";
+
+const PAGE_ROWS = 60;
+const NEAR_END_PX = 60;
+const NEAR_START_PX = 300;
+
+const distanceFromTop = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement) =>
+  scrollHeight + scrollTop - clientHeight;
+
+/**
+ * Renders only the end of a long list, and extends it as the user scrolls up.
+ *
+ * The element must use `flex-direction: column-reverse`. Its `scrollTop` is then 0 at the end, so the browser keeps the
+ * end in view when images load or the window shrinks.
+ */
+export function useScrollWindow(count: number) {
+  const ref = useRef<HTMLDivElement>(null);
+  // Set while the user reads earlier rows: the first rendered row, and the number of rows when they left the end.
+  const [reading, setReading] = useState<{ start: number; count: number }>();
+  const start = reading?.start ?? Math.max(0, count - PAGE_ROWS);
+  const previous = useRef({ start, count, top: 0 });
+
+  useLayoutEffect(() => {
+    const element = ref.current;
+    if (!element) return;
+    if (count !== previous.current.count) {
+      // Browsers with scroll anchoring have already compensated for the new rows.
+      const drift = previous.current.top - distanceFromTop(element);
+      if (!reading) element.scrollTop = 0;
+      else if (start === previous.current.start && Math.abs(drift) > 1) element.scrollTop += drift;
+    }
+    previous.current = { start, count, top: distanceFromTop(element) };
+  });
+
+  const showEarlier = () => setReading({ count, ...reading, start: Math.max(0, start - PAGE_ROWS) });
+  function onScroll() {
+    if (!ref.current) return;
+    previous.current.top = distanceFromTop(ref.current);
+    if (ref.current.scrollTop > -NEAR_END_PX) setReading(undefined);
+    else if (start > 0 && previous.current.top < NEAR_START_PX) showEarlier();
+    else if (!reading) setReading({ start, count });
+  }
+  const scrollToEnd = useCallback(() => {
+    ref.current?.scrollTo({ top: 0 });
+    setReading(undefined);
+  }, []);
+
+  return {
+    ref,
+    start,
+    isAtEnd: !reading,
+    hasNew: reading && count > reading.count,
+    onScroll,
+    showEarlier,
+    scrollToEnd,
+  };
+}

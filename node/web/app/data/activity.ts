@@ -1,0 +1,93 @@
+// Typing indicators and collision detection. Both expire, because the frame that ends them can be lost.
+
+import type { FrameOf, Party } from "@kaiwa/sdk";
+import { useEffect } from "react";
+import { createStore, type ExtractState, useStore } from "zustand";
+import { useShallow } from "zustand/react/shallow";
+import { getConnection, onFrame, useConnectionState } from "./connection";
+import { partyKey } from "./conversations";
+import { useTranscripts } from "./transcripts";
+import { getSession } from "./user";
+
+const TYPING_TTL_MS = 6000;
+const TYPING_REPEAT_MS = 3000;
+const VIEWING_TTL_MS = 25_000;
+const VIEWING_REPEAT_MS = 10_000;
+
+export type Viewer = Pick<FrameOf<"viewing">, "agent" | "activity">;
+export type ViewerActivity = Viewer["activity"];
+
+/** Creates a store of values per conversation and person that are removed after `ttlMs`. */
+function expiringStore<Value>(ttlMs: number) {
+  const store = createStore<Record<string, { conversation: string; value: Value; timer: number }>>(() => ({}));
+  /** Sets or removes a value, and returns whether there was one. */
+  function set(conversation: string, person: string, value?: Value): boolean {
+    const key = `${conversation} ${person}`;
+    const next = { ...store.getState() };
+    const old = next[key];
+    clearTimeout(old?.timer);
+    if (value) next[key] = { conversation, value, timer: window.setTimeout(() => set(conversation, person), ttlMs) };
+    else delete next[key];
+    if (value || old) store.setState(next, true);
+    return old !== undefined;
+  }
+  const valuesIn = (id: string) => (all: ExtractState<typeof store>) =>
+    Object.values(all).flatMap(({ conversation, value }) => (conversation === id ? [value] : []));
+  return { store, set, valuesIn };
+}
+
+const typists = expiringStore<Party>(TYPING_TTL_MS);
+const viewers = expiringStore<Viewer>(VIEWING_TTL_MS);
+const ownActivity = new Map<string, ViewerActivity>();
+let ownTyping: { conversation: string; sentAt: number } | undefined;
+
+/** Returns the other people who are typing in a followed conversation. */
+export function useTyping(conversation: string): Party[] {
+  return useStore(typists.store, useShallow(typists.valuesIn(conversation)));
+}
+
+/** Shows or hides the user's typing indicator, which the customer sees. It is cheap to call on every keystroke. */
+export function setTyping(conversation: string, typing: boolean): void {
+  const sentAt = ownTyping?.conversation === conversation ? ownTyping.sentAt : undefined;
+  if (sentAt === undefined ? !typing : typing && performance.now() - sentAt < TYPING_REPEAT_MS) return;
+  ownTyping = typing ? { conversation, sentAt: performance.now() } : undefined;
+  getConnection().send({ type: "typing", conversation, typing });
+}
+
+function announce(conversation: string): void {
+  getConnection().send({ type: "viewing", conversation, activity: ownActivity.get(conversation) ?? "left" });
+}
+
+/**
+ * Returns the colleagues who have a followed conversation open. With `activity`, they also see the user. Only one
+ * component per conversation should pass it.
+ */
+export function useViewers(conversation: string, activity?: ViewerActivity): Viewer[] {
+  const isConnected = useConnectionState(({ status }) => status === "connected");
+  const isFollowed = useTranscripts((all) => Boolean(all[conversation]?.isLoaded && !all[conversation].error));
+  useEffect(() => {
+    if (!activity || !isFollowed || !isConnected) return;
+    ownActivity.set(conversation, activity);
+    announce(conversation);
+    const timer = setInterval(() => document.hidden || announce(conversation), VIEWING_REPEAT_MS);
+    return () => {
+      clearInterval(timer);
+      ownActivity.delete(conversation);
+      // A change of activity runs the effect again at once, and must not look like leaving.
+      queueMicrotask(() => ownActivity.has(conversation) || announce(conversation));
+    };
+  }, [conversation, activity, isFollowed, isConnected]);
+  return useStore(viewers.store, useShallow(viewers.valuesIn(conversation)));
+}
+
+onFrame((frame) => {
+  if (frame.type === "typing") {
+    typists.set(frame.conversation, partyKey(frame.who), frame.typing ? frame.who : undefined);
+  } else if (frame.type === "entry" && frame.content.kind === "message" && frame.content.author) {
+    typists.set(frame.conversation, partyKey(frame.content.author));
+  } else if (frame.type === "viewing" && frame.agent !== getSession().agent) {
+    const { conversation, agent, activity } = frame;
+    const wasKnown = viewers.set(conversation, agent, activity === "left" ? undefined : { agent, activity });
+    if (!wasKnown && activity !== "left" && ownActivity.has(conversation)) announce(conversation);
+  }
+});

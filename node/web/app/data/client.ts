@@ -1,0 +1,36 @@
+import { HttpClient, NodePool, readStored, StaffSession, type UploadOptions, upload, writeStored } from "@kaiwa/sdk";
+import relayUrl from "../../sdk/relay.worker.ts?worker&url";
+
+export const TOKEN_KEY = "kaiwa:token";
+
+/** Moves an embedder's token out of the address bar, where it could be seen or copied with a link. */
+function takeTokenFromUrl(url: string): string | undefined {
+  const token = new URLSearchParams(new URL(url).hash.slice(1)).get("token")?.trim();
+  if (!token) return undefined;
+  writeStored(TOKEN_KEY, token);
+  history.replaceState(history.state, "", location.pathname + location.search);
+  return token;
+}
+
+// Opening a link that differs only in its fragment does not load the page again.
+addEventListener("hashchange", ({ newURL }) => takeTokenFromUrl(newURL) && location.reload());
+
+export const nodes = new NodePool(location.origin, relayUrl);
+export const credential = new StaffSession(nodes, takeTokenFromUrl(location.href) ?? readStored(TOKEN_KEY));
+const http = new HttpClient(nodes, credential);
+
+/** The typed REST API. Requests fail over between nodes, and are anonymous until `loadSession` has succeeded. */
+export const api = http.api;
+
+/** Sends an untyped request, such as a download. Throws an `ApiError` unless the status is 2xx. */
+export const apiFetch = (path: string, init?: RequestInit) => http.fetch(path, init);
+
+/** Returns the URL of a path, such as a signed file link, on a node that is up. */
+export const apiUrl = (path: string) => new URL(path, nodes.current).href;
+
+/** Posts a file to a conversation exactly once, and returns its ID. Throws an `ApiError`. */
+export const uploadFile = (conversation: string, file: File, options?: UploadOptions) =>
+  upload(http, conversation, file, options);
+
+/** Adds an embedder's token to the URL of another staff page. Open the result, but do not put it in an `href`. */
+export const withCredential = (url: string) => (credential.isEmbedded ? `${url}#token=${credential.token}` : url);

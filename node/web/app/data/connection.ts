@@ -1,0 +1,47 @@
+import {
+  type Ack,
+  type ApiError,
+  type Command,
+  Connection,
+  type ConnectionStatus,
+  Emitter,
+  type Schemas,
+  type ServerFrame,
+} from "@kaiwa/sdk";
+import { create } from "zustand";
+import { credential, nodes } from "./client";
+import { storageKey } from "./user";
+
+const frames = new Emitter<[ServerFrame]>();
+let connection: Connection | undefined;
+
+/** Subscribes to server frames, also before the user is known. Returns a function that unsubscribes. */
+export const onFrame = frames.subscribe;
+
+/** The state of the WebSocket. `error` is the reason for which the server refused it. */
+export const useConnectionState = create<{ status: ConnectionStatus; error?: ApiError }>(() => ({
+  status: "connecting",
+}));
+
+/** Returns the tab's connection. Throws unless the session is loaded. */
+export function getConnection(): Connection {
+  if (!connection) {
+    connection = new Connection({ nodes, tokens: credential, storageKey: storageKey("connection") });
+    connection.frames.subscribe((frame) => frames.emit(frame));
+    connection.statusChanged.subscribe((status, error) => useConnectionState.setState({ status, error }));
+  }
+  return connection;
+}
+
+/** Runs a command exactly once, waiting for a connection if necessary. Rejects with an `ApiError`. */
+export const command = (frame: Command): Promise<Ack> => getConnection().command(frame);
+
+/** Returns the server's time in Unix milliseconds. Use it for deadlines, because the local clock may be wrong. */
+export const serverNow = (): number => connection?.now() ?? Date.now();
+
+/** Lists the agents and the queues, with their lengths, that a conversation can be transferred to. */
+export async function findTargets(filter: Schemas["TargetFilter"] = {}): Promise<Schemas["Targets"]> {
+  const response = await getConnection().request({ type: "targets", ...filter });
+  if (response.type !== "targets") throw new Error(`expected targets, but received ${response.type}`);
+  return response;
+}

@@ -1,0 +1,182 @@
+import {
+  ApiError,
+  type Conversation,
+  type ConversationUpdate,
+  type FrameOf,
+  type Party,
+  type Schemas,
+  unwrap,
+} from "@kaiwa/sdk";
+import { type InfiniteData, queryOptions, skipToken, useQuery } from "@tanstack/react-query";
+import { t } from "@/i18n";
+import { api } from "./client";
+import { getConnection, onFrame } from "./connection";
+import { keys, queryClient, refresh, refreshLists } from "./queries";
+import { getSession } from "./user";
+
+type Page = Partial<Schemas["ConversationPage"]>;
+
+/** Returns the cached state of a conversation. */
+export const getConversation = (id: string) => queryClient.getQueryData<Conversation>(keys.conversation(id));
+
+/** Looks in the cached lists, so that a conversation opens without waiting for a request. */
+function findListed(matches: (conversation: Conversation) => boolean): Conversation | undefined {
+  const lists = queryClient.getQueryCache().findAll({ queryKey: keys.lists });
+  for (const { state } of lists.sort((a, b) => b.state.dataUpdatedAt - a.state.dataUpdatedAt)) {
+    const data = state.data as (Page & Partial<InfiniteData<Page>>) | undefined;
+    const found = (data?.pages ?? [data]).flatMap((page) => page?.conversations ?? []).find(matches);
+    if (found) return found;
+  }
+  return undefined;
+}
+
+/** Adds the fields that only some REST responses have. */
+function withSummary(state: Conversation, source?: Conversation): Conversation {
+  return { ...state, contact_name: source?.contact_name, preview: source?.preview, unread: source?.unread };
+}
+
+function write(conversation: Conversation): void {
+  const key = keys.conversation(conversation.conversation);
+  // The time of the last fetch is kept, so that the contact's name is still fetched when it is missing or old.
+  queryClient.setQueryData(key, conversation, { updatedAt: queryClient.getQueryState(key)?.dataUpdatedAt ?? 0 });
+}
+
+/** Stores a conversation from a frame or from the response to a change. */
+export function cacheConversation(conversation: Conversation): void {
+  write(withSummary(conversation, { ...getConversation(conversation.conversation), ...conversation }));
+}
+
+/** Awaits a response, but prefers a state that arrived over the WebSocket in the meantime and is at least as recent. */
+async function latest(id: string, request: Promise<Conversation>): Promise<Conversation> {
+  let wasPushed = false;
+  const unsubscribe = onFrame((frame) => {
+    wasPushed ||= frame.type === "conversation" && frame.conversation === id;
+  });
+  const response = await request.finally(unsubscribe);
+  const cached = getConversation(id);
+  const isOvertaken = wasPushed && cached && (cached.updated_at_ms ?? 0) >= (response.updated_at_ms ?? 0);
+  return isOvertaken ? withSummary(cached, { ...cached, ...response }) : response;
+}
+
+/** The query behind `useConversation`, for prefetching. */
+export function conversationQuery(id: string | undefined) {
+  return queryOptions({
+    queryKey: keys.conversation(id ?? ""),
+    queryFn: id
+      ? () =>
+          latest(id, unwrap(api.GET("/v1/conversations/{conversation}", { params: { path: { conversation: id } } })))
+      : skipToken,
+    initialData: () => findListed(({ conversation }) => conversation === id),
+    initialDataUpdatedAt: 0,
+  });
+}
+
+/** Returns a conversation. It is updated live while it is assigned to the user or `useTranscript` follows it. */
+export function useConversation(id: string | undefined) {
+  return useQuery(conversationQuery(id));
+}
+
+async function lookUpNumber(number: number): Promise<string> {
+  const {
+    conversations: [found],
+  } = await unwrap(api.GET("/v1/conversations", { params: { query: { number } } }));
+  if (!found) throw new ApiError({ code: "unknown_conversation", status: 404 });
+  if (!getConversation(found.conversation)) write(found);
+  return found.conversation;
+}
+
+const parseNumber = (reference: unknown) => (/^\d+$/.test(String(reference)) ? Number(reference) : undefined);
+
+function numberQuery(number: number | undefined) {
+  return queryOptions({
+    queryKey: ["conversation-number", number],
+    queryFn: number === undefined ? skipToken : () => lookUpNumber(number),
+    initialData: () => {
+      const matches = (conversation?: Conversation) => number !== undefined && conversation?.number === number;
+      const cached = queryClient.getQueriesData<Conversation>({ queryKey: keys.conversations }).map(([, data]) => data);
+      return (cached.find(matches) ?? findListed(matches))?.conversation;
+    },
+    staleTime: Infinity,
+  });
+}
+
+/** Returns the conversation with a number or an ID, from the cache if possible. Throws an `ApiError`. */
+export async function findConversation(reference: string): Promise<Conversation> {
+  const number = parseNumber(reference);
+  const id = number === undefined ? reference : await queryClient.ensureQueryData(numberQuery(number));
+  return queryClient.ensureQueryData(conversationQuery(id));
+}
+
+/** Like `useConversation`, for a number or an ID from a URL. Fails with `unknown_conversation` if there is none. */
+export function useConversationByNumber(reference: number | string | undefined) {
+  const number = parseNumber(reference);
+  const lookup = useQuery(numberQuery(number));
+  const conversation = useConversation(number === undefined ? reference?.toString() : lookup.data);
+  const { error, isError, isPending, refetch } = lookup.isError ? lookup : conversation;
+  return { data: conversation.data, error, isError, isPending, refetch: () => void refetch() };
+}
+
+/** Changes a conversation atomically, and updates the cache and the lists. Throws an `ApiError`. */
+export async function updateConversation(id: string, update: ConversationUpdate): Promise<Conversation> {
+  const request = api.PATCH("/v1/conversations/{conversation}", {
+    params: { path: { conversation: id } },
+    body: update,
+  });
+  const conversation = await latest(id, unwrap(request));
+  cacheConversation(conversation);
+  refreshLists();
+  return conversation;
+}
+
+/** Returns a string that is equal for two values that mean the same reader or author. */
+export const partyKey = (party: Party): string => ("agent" in party && party.agent) || party.role;
+
+/** Returns the sequence number up to which the user has read a conversation. */
+export function readCursor(conversation: Conversation | undefined): number {
+  return conversation?.read.find(({ reader }) => partyKey(reader) === getSession().agent)?.seq ?? 0;
+}
+
+/** Returns the conversation with a read receipt applied. */
+export function withReceipt(conversation: Conversation, { reader, seq }: FrameOf<"read">): Conversation {
+  const old = conversation.read.find((cursor) => partyKey(cursor.reader) === partyKey(reader));
+  if (old && old.seq >= seq) return conversation;
+  return { ...conversation, read: [...conversation.read.filter((cursor) => cursor !== old), { reader, seq }] };
+}
+
+/** Marks the entries up to `seq` as read. Has no effect for a user who is only looking at someone else's conversation. */
+export function markRead(conversation: string, seq: number): void {
+  if (seq <= readCursor(getConversation(conversation))) return;
+  getConnection()
+    .request({ type: "read", conversation, seq })
+    .then(
+      () => refresh({ queryKey: keys.lists }),
+      () => {},
+    );
+}
+
+/** Returns the name to show for a conversation's customer. */
+export function customerName({
+  customer,
+  attributes,
+  contact_name,
+}: Pick<Conversation, "customer" | "attributes" | "contact_name">): string {
+  const given = (name: string) => attributes?.[`staff.${name}`] ?? attributes?.[`token.${name}`] ?? attributes?.[name];
+  const name = contact_name || given("name") || given("email");
+  if (name) return String(name);
+  const visitor = /^visitor-([0-9a-f]{4})[0-9a-f]{16}$/.exec(customer);
+  return visitor ? t("agent.visitor", { code: visitor[1] }) : customer;
+}
+
+onFrame((frame) => {
+  if (frame.type === "conversation") {
+    const { type: _type, v: _version, ...conversation } = frame;
+    cacheConversation(conversation);
+  } else if (frame.type === "snapshot") {
+    frame.conversations.forEach(cacheConversation);
+  } else if (frame.type === "read") {
+    const cached = getConversation(frame.conversation);
+    if (cached) write(withReceipt(cached, frame));
+  } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
+    refresh({ queryKey: keys.conversation(frame.conversation) });
+  }
+});

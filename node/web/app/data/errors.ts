@@ -1,0 +1,27 @@
+import { isMessageKey, t } from "@/i18n";
+
+/** Codes that mean the same to a user as another code. */
+const ALIASES: Record<string, string> = {
+  draining: "no_leader",
+  not_ready: "no_leader",
+  stopping: "no_leader",
+  node_unreachable: "no_leader",
+  overloaded: "rate_limited",
+  body_too_slow: "body_unreadable",
+  token_expired: "session_expired",
+  unauthenticated: "session_expired",
+  too_old: "outcome_unknown",
+  epoch_missing: "stale_epoch",
+};
+
+/**
+ * Returns a sentence for the user about any thrown value. An API error that is not in the catalog, such as a failed
+ * validation, includes the server's description, because that names the problem.
+ */
+export function errorMessage(error: unknown): string {
+  if (!(error instanceof Object && "code" in error && typeof error.code === "string")) return t("errors.internal");
+  const key = `errors.${ALIASES[error.code] ?? error.code}`;
+  const detail = "detail" in error ? error.detail : "message" in error ? error.message : undefined;
+  if (isMessageKey(key)) return t(key, { detail: String(detail) });
+  return detail ? t("errors.other", { detail: String(detail) }) : t("errors.internal");
+}

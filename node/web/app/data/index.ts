@@ -1,0 +1,31 @@
+export { ApiError, unwrap } from "@kaiwa/sdk";
+export { setTyping, useTyping, useViewers, type Viewer, type ViewerActivity } from "./activity";
+export { type AgentState, type Offer, onAgentFrame, useAgentState } from "./agent";
+export { api, apiFetch, apiUrl, uploadFile, withCredential } from "./client";
+export { command, findTargets, getConnection, onFrame, serverNow, useConnectionState } from "./connection";
+export {
+  cacheConversation,
+  conversationQuery,
+  customerName,
+  findConversation,
+  getConversation,
+  markRead,
+  readCursor,
+  updateConversation,
+  useConversation,
+  useConversationByNumber,
+} from "./conversations";
+export { errorMessage } from "./errors";
+export {
+  discardMessage,
+  type OutgoingMessage,
+  retryMessage,
+  sendMessage,
+  type UnsentMessage,
+  useUnsent,
+} from "./messages";
+export { keys, queryClient, refresh, refreshLists } from "./queries";
+export { fallbackSignInUrl, loadSession, signInUrl, signOut } from "./session";
+export { type NamedResource, type ResourceKinds, useDirectory, useNames, useResources } from "./settings";
+export { useTranscript, useTranscripts } from "./transcripts";
+export { getSession, type Session, storageKey, useCan, useSession } from "./user";

@@ -1,0 +1,133 @@
+import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
+import { credential, nodes, TOKEN_KEY } from "./client";
+import { getConnection, onFrame } from "./connection";
+import { dropUnsent, restoreUnsent } from "./messages";
+import { observeTranscripts } from "./transcripts";
+import { getSession, type Session, storageKey } from "./user";
+
+const CLEANUP_TIMEOUT_MS = 2000;
+const LOAD_FOR_MS = 15_000;
+const STRANDED_AFTER_MS = 10 * 60_000;
+
+/** Shared with the supervisor and admin consoles. */
+const otherTabs = new BroadcastChannel("kaiwa:sign-out");
+let loading: Promise<Session | null> | undefined;
+let refusal: ApiError | undefined;
+let isSigningOut = false;
+let isLeaving = false;
+
+const signOutMessage = () => `${credential.isEmbedded}:${getSession().tenant}:${getSession().agent}`;
+
+/**
+ * Identifies the user and connects, once. Resolves to `null` if nobody is signed in. Rejects with an `ApiError` if the
+ * cluster stays unavailable, and can then be called again.
+ */
+export function loadSession(): Promise<Session | null> {
+  loading ??= load().finally(() => {
+    if (!credential.user) loading = undefined;
+  });
+  return loading;
+}
+
+async function load(): Promise<Session | null> {
+  const deadline = performance.now() + LOAD_FOR_MS;
+  for (let attempt = 3; !credential.user; attempt++) {
+    try {
+      await credential.renew();
+    } catch (error) {
+      if (isSessionRefusal(error)) {
+        refusal = error;
+        credential.token = undefined;
+        sessionStorage.removeItem(TOKEN_KEY);
+        return null;
+      }
+      if (!(error instanceof ApiError) || performance.now() > deadline) throw error;
+      await sleep(backoff(attempt));
+    }
+  }
+  await connect();
+  return getSession();
+}
+
+async function connect(): Promise<void> {
+  // A refusal is reported by `ended`, and `keepFresh` repeats the check after an outage.
+  const verify = () => isLeaving || credential.renew().catch(() => {});
+  credential.keepFresh();
+  credential.ended.subscribe((error) => {
+    refusal = error;
+    if (isSigningOut) return;
+    void (error.code === "user_changed" ? leave("/") : leave(signInUrl(), { keepDrafts: true }));
+  });
+  otherTabs.onmessage = ({ data }) => data === signOutMessage() && leave("/sign-in?reason=signed_out");
+  addEventListener("pageshow", ({ persisted }) => persisted && verify());
+  onFrame((frame) => frame.type === "inbox_changed" && frame.settings && credential.age > 10_000 && verify());
+
+  const connection = getConnection();
+  connection.statusChanged.subscribe((_, error) => error && verify());
+  observeTranscripts();
+  await connection.start();
+  restoreUnsent();
+}
+
+/** Returns the URL of the sign-in page, with the page to return to and the reason for signing in again. */
+export function signInUrl(returnTo = location.pathname + location.search): string {
+  const query = new URLSearchParams({ return_to: returnTo });
+  if (credential.isEmbedded) query.set("reason", "token_rejected");
+  else if (credential.user || (refusal && refusal.code !== "unauthenticated")) query.set("reason", "session_ended");
+  return `/sign-in?${query}`;
+}
+
+/**
+ * Returns this page's URL on another node if the token is about to expire because the node that served the page is
+ * down. Only that node receives the cookie, and a token cannot renew itself.
+ */
+export function fallbackSignInUrl(): string | undefined {
+  const isStranded = !credential.isEmbedded && credential.age > STRANDED_AFTER_MS && nodes.current !== nodes.home;
+  return isStranded ? nodes.current + location.pathname + location.search : undefined;
+}
+
+/** Ends the session, and clears the user's data in all tabs. Throws an `ApiError` if the session may still be valid. */
+export async function signOut(): Promise<void> {
+  isSigningOut = true;
+  try {
+    await credential.signOut();
+    otherTabs.postMessage(signOutMessage());
+    await leave("/sign-in?reason=signed_out");
+  } finally {
+    isSigningOut = false;
+  }
+}
+
+function clearWebStorage(keepDrafts: boolean): void {
+  for (const key of Object.keys(sessionStorage)) if (key.startsWith("kaiwa:")) sessionStorage.removeItem(key);
+  if (keepDrafts) return;
+  for (const key of Object.keys(localStorage)) if (key.startsWith(storageKey(""))) localStorage.removeItem(key);
+}
+
+async function deleteDatabases(): Promise<void> {
+  // The browser completes a deletion once the last tab has closed the database.
+  for (const { name } of await indexedDB.databases())
+    if (name?.startsWith(storageKey(""))) indexedDB.deleteDatabase(name);
+}
+
+/** Loads another page, which also discards everything in memory. A user whose session expired keeps their drafts. */
+async function leave(path: string, { keepDrafts = false } = {}): Promise<void> {
+  if (isLeaving) return;
+  isLeaving = true;
+  document.body.hidden = true;
+  const fallback = nodes.current;
+  getConnection().close();
+  dropUnsent();
+  let origin = nodes.home;
+  const checkHome = () =>
+    fetch("/sign-in", { method: "HEAD" }).catch(() => {
+      origin = fallback;
+    });
+  const work = [keepDrafts || deleteDatabases(), checkHome()];
+  await Promise.race([Promise.allSettled(work), sleep(CLEANUP_TIMEOUT_MS)]);
+  clearWebStorage(keepDrafts);
+  // Other listeners would ask about unsaved changes, or store their state again.
+  addEventListener("beforeunload", (event) => event.stopImmediatePropagation(), { capture: true });
+  addEventListener("pagehide", () => clearWebStorage(keepDrafts));
+  location.replace(origin + path);
+}

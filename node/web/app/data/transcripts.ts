@@ -1,0 +1,93 @@
+import { type Transcript, type TranscriptEntry, unwrap } from "@kaiwa/sdk";
+import { useQuery } from "@tanstack/react-query";
+import { useEffect, useMemo } from "react";
+import { create } from "zustand";
+import { useShallow } from "zustand/react/shallow";
+import { api } from "./client";
+import { getConnection, onFrame } from "./connection";
+import { useUnsent, withoutDelivered } from "./messages";
+import { keys, refresh } from "./queries";
+
+const NO_ENTRIES: TranscriptEntry[] = [];
+const BATCH_MS = 8;
+
+/** The connection's transcripts as React sees them. Each entry is its own frame, so updates are batched. */
+export const useTranscripts = create<Record<string, Transcript>>(() => ({}));
+
+/** Starts publishing the connection's transcripts to `useTranscripts`. */
+export function observeTranscripts(): void {
+  const { transcripts } = getConnection();
+  const changed = new Set<string>();
+  const publish = () => {
+    const next = { ...useTranscripts.getState() };
+    for (const id of changed) {
+      const transcript = transcripts.get(id);
+      if (transcript.isLoaded || transcript.error) next[id] = transcript;
+      else delete next[id];
+    }
+    changed.clear();
+    useTranscripts.setState(next, true);
+  };
+  transcripts.changed.subscribe((id) => {
+    const isScheduled = changed.size > 0;
+    changed.add(id);
+    // The timers of a hidden tab are throttled, but its title shows the unread count.
+    if (document.hidden) publish();
+    else if (!isScheduled) setTimeout(publish, BATCH_MS);
+  });
+}
+
+const storedKey = (conversation: string) => ["entries", conversation];
+
+async function fetchEntries(conversation: string): Promise<TranscriptEntry[]> {
+  const entries: TranscriptEntry[] = [];
+  let after: number | undefined;
+  do {
+    const page = await unwrap(
+      api.GET("/v1/conversations/{conversation}/entries", { params: { path: { conversation }, query: { after } } }),
+    );
+    entries.push(...page.entries);
+    after = page.next_after ?? undefined;
+  } while (after !== undefined);
+  return entries;
+}
+
+/**
+ * Follows a conversation, and returns its entries and the user's unsent messages. If the user loses access, `error` is
+ * set and `entries` keeps what they have already seen.
+ */
+export function useTranscript(id: string) {
+  useEffect(() => getConnection().transcripts.follow(id), [id]);
+  const live = useTranscripts((all) => all[id]);
+  // Some conversations can be read but not followed, such as the history of the customer being served.
+  const isRefused = Boolean(live?.error);
+  const stored = useQuery({
+    queryKey: storedKey(id),
+    queryFn: () => fetchEntries(id),
+    enabled: isRefused,
+    staleTime: 0,
+    gcTime: 0,
+  });
+  useEffect(() => {
+    if (!isRefused) return;
+    // Access can return, for example when the conversation is reopened.
+    return onFrame((frame) => {
+      if (frame.type !== "inbox_changed" || !frame.conversations || document.hidden) return;
+      void getConnection().transcripts.resync(id);
+    });
+  }, [id, isRefused]);
+
+  const followed = live?.entries ?? NO_ENTRIES;
+  const entries = isRefused && stored.data && stored.data.length > followed.length ? stored.data : followed;
+  const messages = useUnsent(useShallow((all) => all.filter(({ conversation }) => conversation === id)));
+  const error = isRefused ? stored.error : null;
+  const isLoading = !live?.isLoaded && (!isRefused || stored.isPending);
+  return useMemo(() => {
+    const retry = () => {
+      void getConnection().transcripts.resync(id);
+      refresh({ queryKey: storedKey(id) });
+      refresh({ queryKey: keys.conversation(id) });
+    };
+    return { entries, unsent: withoutDelivered(messages, entries), isLoading, error, retry };
+  }, [id, entries, messages, isLoading, error]);
+}

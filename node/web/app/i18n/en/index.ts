@@ -1,0 +1,33 @@
+import account from "./account.json";
+import agent from "./agent.json";
+import auth from "./auth.json";
+import calls from "./calls.json";
+import common from "./common.json";
+import composer from "./composer.json";
+import contacts from "./contacts.json";
+import conversation from "./conversation.json";
+import demo from "./demo.json";
+import errors from "./errors.json";
+import inbox from "./inbox.json";
+import panel from "./panel.json";
+import search from "./search.json";
+import shell from "./shell.json";
+import ui from "./ui.json";
+
+export default {
+  account,
+  agent,
+  auth,
+  calls,
+  common,
+  composer,
+  contacts,
+  conversation,
+  demo,
+  errors,
+  inbox,
+  panel,
+  search,
+  shell,
+  ui,
+};

@@ -1,0 +1,53 @@
+import { IntlMessageFormat, type PrimitiveType } from "intl-messageformat";
+import type english from "./en";
+
+/** The supported languages, each with its name in that language. */
+export const LANGUAGES = { en: "English", ja: "日本語" } as const;
+export type Language = keyof typeof LANGUAGES;
+
+type Catalog = typeof english;
+/** The name of a catalog file and a key in it, such as `inbox.view.mine`. */
+export type MessageKey = { [Area in keyof Catalog]: `${Area}.${keyof Catalog[Area] & string}` }[keyof Catalog];
+
+const STORAGE_KEY = "kaiwa:language";
+const browserLocales = globalThis.navigator?.languages ?? [];
+const languageOf = (tag?: string | null) => tag?.split("-")[0] ?? "";
+
+/** The language of the interface. It is fixed until the page reloads. */
+export const language: Language =
+  [globalThis.localStorage?.getItem(STORAGE_KEY), ...browserLocales]
+    .map(languageOf)
+    .find((code): code is Language => Object.hasOwn(LANGUAGES, code)) ?? "en";
+
+/** The locale for dates and numbers. It keeps the browser's region, such as `en-GB`. */
+export const locale: string =
+  browserLocales.find((tag) => languageOf(tag) === language && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
+
+const { default: catalog } = await (language === "ja" ? import("./ja") : import("./en"));
+const messages = new Map(
+  Object.entries(catalog).flatMap(([area, entries]) =>
+    Object.entries<string>(entries).map(([key, message]) => [`${area}.${key}`, message] as [string, string]),
+  ),
+);
+const formats = new Map<string, IntlMessageFormat>();
+
+/** Returns whether the catalog has a key that was built at run time, for example from an error code. */
+export function isMessageKey(key: string): key is MessageKey {
+  return messages.has(key);
+}
+
+/** Formats an ICU message. Throws if `values` lacks one of its arguments. */
+export function t(key: MessageKey, values?: Record<string, PrimitiveType>): string {
+  let format = formats.get(key);
+  if (!format) {
+    format = new IntlMessageFormat(messages.get(key) ?? key, locale, undefined, { ignoreTag: true });
+    formats.set(key, format);
+  }
+  return format.format(values) as string;
+}
+
+/** Stores the language for this browser and reloads the page. */
+export function setLanguage(next: Language): void {
+  localStorage.setItem(STORAGE_KEY, next);
+  location.reload();
+}

@@ -1,0 +1,219 @@
+import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
+import { type ReactNode, Suspense, useEffect, useRef, useState } from "react";
+import { ApiError, customerName, useConversationByNumber } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { lazyPage } from "@/shell/lazyPage";
+import {
+  EmptyState,
+  ErrorBoundary,
+  ErrorState,
+  IconButton,
+  Kbd,
+  Sheet,
+  SkeletonRows,
+  useIsPhone,
+  useMediaQuery,
+  usePageTitle,
+} from "@/ui";
+import styles from "./Inbox.module.css";
+import { ROOM_FOR, useLayout } from "./layout";
+
+const ConversationPane = lazyPage(() => import("@/conversation/ConversationPane"), "ConversationPane");
+const SidePanel = lazyPage(() => import("@/panel/SidePanel"), "SidePanel");
+
+/** Loads the code of a conversation at the user's first input, so that it delays neither the list nor the first click. */
+function preloadOnInput() {
+  const controller = new AbortController();
+  const preload = () => {
+    controller.abort();
+    void ConversationPane.preload();
+    void SidePanel.preload();
+  };
+  for (const type of ["pointermove", "pointerdown", "keydown"])
+    addEventListener(type, preload, { capture: true, signal: controller.signal });
+  return () => controller.abort();
+}
+
+function Placeholder() {
+  const hints = [
+    ["j", t("inbox.command.next")],
+    ["mod+k", t("search.commands.title")],
+    ["?", t("inbox.placeholder.shortcuts")],
+  ] as const;
+  return (
+    <EmptyState
+      className={styles.placeholder}
+      icon={MessagesSquare}
+      title={t("inbox.placeholder.title")}
+      description={t("inbox.placeholder.description")}
+      action={
+        <ul className={styles.hints}>
+          {hints.map(([shortcut, label]) => (
+            <li key={shortcut}>
+              {label}
+              <Kbd shortcut={shortcut} />
+            </li>
+          ))}
+        </ul>
+      }
+    />
+  );
+}
+
+function Unavailable({ error, onRetry }: { error: unknown; onRetry: () => void }) {
+  if (!error) return <SkeletonRows count={3} />;
+  if (error instanceof ApiError && [400, 403, 404].includes(error.status ?? 0)) {
+    return (
+      <EmptyState icon={SearchX} title={t("inbox.notFound.title")} description={t("inbox.notFound.description")} />
+    );
+  }
+  return <ErrorState error={error} onRetry={onRetry} />;
+}
+
+interface ColumnProps {
+  reference: string;
+  isActive: boolean;
+  onActivate: () => void;
+  headerStart: ReactNode;
+  headerEnd: ReactNode;
+}
+
+function Column({ reference, isActive, onActivate, headerStart, headerEnd }: ColumnProps) {
+  const { data, error, refetch } = useConversationByNumber(reference);
+  const element = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    // Scrolling under the pointer would make the click that activated the column miss its target.
+    if (isActive && !element.current?.matches(":only-child, :active"))
+      element.current?.scrollIntoView({ inline: "nearest", block: "nearest" });
+  }, [isActive]);
+  return (
+    <div
+      ref={element}
+      className={styles.column}
+      data-active={isActive || undefined}
+      onFocusCapture={onActivate}
+      onPointerDownCapture={onActivate}
+    >
+      {data ? (
+        <ErrorBoundary>
+          <Suspense fallback={<SkeletonRows count={3} />}>
+            <ConversationPane
+              conversationId={data.conversation}
+              isActive={isActive}
+              headerStart={headerStart}
+              headerEnd={headerEnd}
+            />
+          </Suspense>
+        </ErrorBoundary>
+      ) : (
+        <>
+          <div className={styles.emptyHeader}>
+            {headerStart}
+            <span />
+            {headerEnd}
+          </div>
+          <Unavailable error={error} onRetry={refetch} />
+        </>
+      )}
+    </div>
+  );
+}
+
+interface ConversationColumnsProps {
+  /** The page title while no conversation is open. */
+  viewName: string;
+  /** The numbers of the conversations to show, from left to right. */
+  columns: string[];
+  /** The conversation that was opened from the list. */
+  current?: string;
+  pins: string[];
+  /** Absent if the window is too narrow for a split view. */
+  onTogglePin?: (reference: string) => void;
+  onBack: () => void;
+}
+
+/** The open conversations side by side. Shortcuts and the side panel apply to the one that was used last. */
+export function ConversationColumns({
+  viewName,
+  columns,
+  current,
+  pins,
+  onTogglePin,
+  onBack,
+}: ConversationColumnsProps) {
+  const [focus, setFocus] = useState({ current, reference: current });
+  const [isSheetOpen, setSheetOpen] = useState(false);
+  if (focus.current !== current) {
+    setFocus({ current, reference: current });
+    setSheetOpen(false);
+  }
+  const active = columns.find((reference) => reference === focus.reference) ?? current ?? columns[0];
+  const conversation = useConversationByNumber(active).data;
+  usePageTitle(conversation ? `#${conversation.number} ${customerName(conversation)}` : viewName);
+
+  useEffect(preloadOnInput, []);
+  const isPhone = useIsPhone();
+  const panelFits = useMediaQuery(ROOM_FOR.panel(columns.length));
+  const showPanel = useLayout((layout) => layout.showPanel) && panelFits;
+  const togglePanel = () =>
+    panelFits ? useLayout.setState({ showPanel: !showPanel }) : setSheetOpen(Boolean(conversation));
+  const panelAction = {
+    icon: PanelRight,
+    label: t(showPanel ? "inbox.panel.hide" : "inbox.panel.show"),
+    shortcut: "]",
+  };
+  const pinAction = (reference = "") =>
+    pins.includes(reference)
+      ? { icon: PinOff, label: t("inbox.unpin"), shortcut: "p" }
+      : { icon: Pin, label: t("inbox.pin"), shortcut: "p" };
+
+  const group = t("inbox.title");
+  useCommands([{ id: "inbox.panel", group, ...panelAction, run: togglePanel }], Boolean(conversation));
+  useCommands(
+    [{ id: "inbox.pin", group, ...pinAction(active), run: () => active && onTogglePin?.(active) }],
+    Boolean(active && onTogglePin),
+  );
+
+  const panel = conversation && (
+    <ErrorBoundary resetKey={active}>
+      <Suspense fallback={<SkeletonRows count={4} />}>
+        <SidePanel
+          key={conversation.conversation}
+          conversation={conversation}
+          onInsert={showPanel ? undefined : () => setSheetOpen(false)}
+        />
+      </Suspense>
+    </ErrorBoundary>
+  );
+  return (
+    <>
+      <div className={styles.columns}>
+        {columns.length === 0 && <Placeholder />}
+        {columns.map((reference) => (
+          <Column
+            key={reference}
+            reference={reference}
+            isActive={reference === active}
+            onActivate={() => reference !== active && setFocus({ current, reference })}
+            headerStart={isPhone && <IconButton icon={ArrowLeft} label={t("common.back")} onPress={onBack} />}
+            headerEnd={
+              <>
+                {onTogglePin && <IconButton {...pinAction(reference)} onPress={() => onTogglePin(reference)} />}
+                <IconButton {...panelAction} onPress={togglePanel} />
+              </>
+            }
+          />
+        ))}
+      </div>
+      {showPanel && panel && (
+        <aside aria-label={t("panel.title")} className={styles.panel}>
+          {panel}
+        </aside>
+      )}
+      <Sheet title={t("panel.title")} isOpen={isSheetOpen && !panelFits} onOpenChange={setSheetOpen}>
+        {panel}
+      </Sheet>
+    </>
+  );
+}

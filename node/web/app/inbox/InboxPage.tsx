@@ -1,0 +1,134 @@
+import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
+import { BookmarkX, PanelLeft } from "lucide-react";
+import { useEffect, useState } from "react";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import {
+  EmptyState,
+  ErrorBoundary,
+  ErrorState,
+  IconButton,
+  LinkButton,
+  PageHeader,
+  Sheet,
+  SkeletonRows,
+  useMediaQuery,
+} from "@/ui";
+import { ConversationColumns } from "./ConversationColumns";
+import { applyOverrides, readOverrides, splitList, toggleInList } from "./filters/filter";
+import styles from "./Inbox.module.css";
+import { ROOM_FOR, useLayout } from "./layout";
+import { ListPane } from "./list/ListPane";
+import { useViews, viewName } from "./views/queries";
+import { useViewCommands } from "./views/useViewCommands";
+import { ViewDialog, type ViewDraft } from "./views/ViewDialog";
+import { ViewMenu } from "./views/ViewMenu";
+import { ViewNav, ViewTabs } from "./views/ViewNav";
+
+const NEW_VIEW: ViewDraft = { filter: { status: "open,pending", sort: "updated" } };
+
+function MissingView() {
+  const { data, error, refetch } = useViews();
+  if (!data)
+    return error ? (
+      <ErrorState title={t("inbox.list.error")} error={error} onRetry={refetch} />
+    ) : (
+      <SkeletonRows count={8} />
+    );
+  return (
+    <EmptyState
+      icon={BookmarkX}
+      title={t("inbox.views.missing")}
+      description={t("inbox.views.missingHint")}
+      action={<LinkButton href="/inbox/all">{t("inbox.empty.viewAll")}</LinkButton>}
+    />
+  );
+}
+
+/** The views, the list and the open conversations. A phone shows either the list or one conversation. */
+export function InboxPage() {
+  const viewId = useParams({ from: "/app/inbox/$view" }).view;
+  const { number } = useParams({ strict: false });
+  const search = useSearch({ from: "/app/inbox/$view" });
+  const navigate = useNavigate();
+  const views = useViews().data;
+  const view = views?.find(({ id }) => id === viewId);
+  const overrides = readOverrides(search);
+  const title = view ? viewName(view) : t("inbox.title");
+  const [draft, setDraft] = useState<ViewDraft>();
+
+  const canSplit = useMediaQuery(ROOM_FOR.split);
+  const pins = canSplit ? splitList(search.pin) : [];
+  const columns = number && !pins.includes(number) ? [...pins, number] : pins;
+  useEffect(() => void useLayout.setState({ lastPins: search.pin }), [search.pin]);
+  const togglePin = (reference: string) =>
+    navigate({ to: ".", search: { ...search, pin: toggleInList(search.pin, reference) || undefined } });
+
+  const viewsFit = useMediaQuery(ROOM_FOR.views(columns.length));
+  const showViews = useLayout((layout) => layout.showViews) && viewsFit;
+  const [isSheetOpen, setSheetOpen] = useState(false);
+  const toggleViews = () => (viewsFit ? useLayout.setState({ showViews: !showViews }) : setSheetOpen(true));
+  const toggleLabel = t(showViews ? "inbox.views.hide" : "inbox.views.show");
+  function createView() {
+    setSheetOpen(false);
+    setDraft(NEW_VIEW);
+  }
+
+  useViewCommands(views);
+  useCommands([
+    {
+      id: "inbox.views",
+      label: toggleLabel,
+      group: t("inbox.title"),
+      icon: PanelLeft,
+      shortcut: "[",
+      run: toggleViews,
+    },
+  ]);
+
+  return (
+    <div className={styles.inbox} data-reading={number ? "" : undefined}>
+      {showViews && (
+        <div className={styles.views}>
+          <p className={styles.heading}>{t("inbox.title")}</p>
+          <ViewNav onCreate={createView} />
+        </div>
+      )}
+      <div className={styles.list}>
+        <PageHeader
+          title={title}
+          className={styles.listHeader}
+          start={<IconButton icon={PanelLeft} label={toggleLabel} shortcut="[" onPress={toggleViews} />}
+        >
+          {view && <ViewMenu view={view} filter={applyOverrides(view.filter, overrides)} onEdit={setDraft} />}
+        </PageHeader>
+        {!showViews && <ViewTabs />}
+        <ErrorBoundary resetKey={viewId}>
+          {view ? (
+            <ListPane
+              view={view}
+              overrides={overrides}
+              current={number}
+              onEditView={setDraft}
+              onOverridesChange={(next) => navigate({ to: ".", search: { ...next, pin: search.pin } })}
+            />
+          ) : (
+            <MissingView />
+          )}
+        </ErrorBoundary>
+      </div>
+      <ConversationColumns
+        viewName={title}
+        columns={columns}
+        current={number}
+        pins={pins}
+        onTogglePin={canSplit ? togglePin : undefined}
+        onBack={() => navigate({ to: "/inbox/$view", params: { view: viewId }, search })}
+      />
+      <Sheet title={t("inbox.views.title")} side="left" isOpen={isSheetOpen && !viewsFit} onOpenChange={setSheetOpen}>
+        <ViewNav onNavigate={() => setSheetOpen(false)} onCreate={createView} />
+      </Sheet>
+      {draft && <ViewDialog draft={draft} onClose={() => setDraft(undefined)} />}
+    </div>
+  );
+}

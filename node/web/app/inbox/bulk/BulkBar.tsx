@@ -1,0 +1,100 @@
+import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import { AlarmClock, Check, OctagonAlert, RotateCcw, Tag, UserRound } from "lucide-react";
+import { useRef, useState } from "react";
+import { Toolbar } from "react-aria-components";
+import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { Button, ConfirmDialog } from "@/ui";
+import styles from "./Bulk.module.css";
+import { type BulkAction, runBulk } from "./run";
+
+const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
+type Ending = keyof typeof ENDINGS;
+
+/** The actions for the selected conversations. */
+export function BulkBar({ conversations, onStart }: { conversations: Conversation[]; onStart: () => void }) {
+  const [confirming, setConfirming] = useState<Ending>();
+  const toolbar = useRef<HTMLDivElement>(null);
+  const liveCount = conversations.filter(({ live, status }) => live && status !== "resolved").length;
+  const areResolved = conversations.every(({ status }) => status === "resolved");
+  const areSpam = conversations.every(({ spam }) => spam);
+  const commonTags = (conversations[0]?.tags ?? []).filter((tag) =>
+    conversations.every(({ tags }) => tags?.includes(tag)),
+  );
+
+  function run(action: BulkAction, update: ConversationUpdate) {
+    onStart();
+    void runBulk(
+      action,
+      conversations.map((conversation) => ({ conversation, update })),
+    );
+  }
+  // Undo cannot bring back a customer who has left a chat or call.
+  const end = (ending: Ending) => (liveCount > 0 ? setConfirming(ending) : run(ending, ENDINGS[ending]));
+
+  useCommands([
+    {
+      id: "inbox.bulk",
+      label: t("inbox.command.bulk"),
+      group: t("inbox.title"),
+      shortcut: "b",
+      hidden: true,
+      run: () => toolbar.current?.querySelector("button")?.focus(),
+    },
+  ]);
+
+  const look = { variant: "ghost", className: styles.action } as const;
+  return (
+    <>
+      <Toolbar ref={toolbar} aria-label={t("inbox.bulk.label")} className={styles.bar}>
+        <AssigneePicker onChange={(assignee) => run(assignee ? "assign" : "unassign", { assignee })}>
+          <Button {...look} icon={UserRound}>
+            {t("inbox.bulk.assign")}
+          </Button>
+        </AssigneePicker>
+        <TagPicker
+          value={commonTags}
+          onToggle={(tag, isOn) => run("update", isOn ? { add_tags: [tag] } : { remove_tags: [tag] })}
+        >
+          <Button {...look} icon={Tag}>
+            {t("inbox.bulk.tag")}
+          </Button>
+        </TagPicker>
+        {areResolved ? (
+          <Button {...look} icon={RotateCcw} onPress={() => run("reopen", { status: "open", spam: false })}>
+            {t(areSpam ? "inbox.bulk.notSpam" : "inbox.bulk.reopen")}
+          </Button>
+        ) : (
+          <>
+            <SnoozeMenu onSnooze={(until) => run("snooze", { status: "snoozed", snoozed_until_ms: until })}>
+              <Button {...look} icon={AlarmClock}>
+                {t("inbox.bulk.snooze")}
+              </Button>
+            </SnoozeMenu>
+            <Button {...look} icon={Check} onPress={() => end("resolve")}>
+              {t("inbox.bulk.resolve")}
+            </Button>
+          </>
+        )}
+        {!areSpam && (
+          <Button {...look} icon={OctagonAlert} onPress={() => end("spam")}>
+            {t("inbox.bulk.spam")}
+          </Button>
+        )}
+      </Toolbar>
+      {confirming && (
+        <ConfirmDialog
+          isOpen
+          onOpenChange={() => setConfirming(undefined)}
+          isDanger
+          title={t("inbox.bulk.liveTitle", { count: liveCount })}
+          confirmLabel={t(`inbox.bulk.${confirming}Confirm`)}
+          onConfirm={() => run(confirming, ENDINGS[confirming])}
+        >
+          {t("inbox.bulk.liveHint")}
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,98 @@
+import { ChevronDown, X } from "lucide-react";
+import type { ReactNode } from "react";
+import { Button } from "react-aria-components";
+import { t } from "@/i18n";
+import { Picker } from "@/ui";
+import styles from "./Filters.module.css";
+import { type Facet, selectedValues, useFacets, valueLabel } from "./facets";
+import { type Overrides, toggleInList } from "./filter";
+
+/** The frame of one condition. It is highlighted and removable while `isSet`. */
+export function Chip({
+  label,
+  isSet,
+  onRemove,
+  children,
+}: {
+  label: string;
+  isSet: boolean;
+  onRemove: () => void;
+  children: ReactNode;
+}) {
+  return (
+    <span className={styles.chip} data-set={isSet || undefined}>
+      {children}
+      {isSet && (
+        <Button className={styles.remove} aria-label={t("inbox.filter.remove", { label })} onPress={onRemove}>
+          <X size={12} />
+        </Button>
+      )}
+    </span>
+  );
+}
+
+/** The button inside a `Chip` that opens its choices. */
+export function ChipButton({ label, value }: { label: string; value?: string }) {
+  return (
+    <Button className={styles.label}>
+      <span className="truncate">{value ? t("inbox.filter.chip", { label, value }) : label}</span>
+      {!value && <ChevronDown size={12} />}
+    </Button>
+  );
+}
+
+function FacetChip({ facet, value, onChange }: { facet: Facet; value?: string; onChange: (value: string) => void }) {
+  return (
+    <Chip label={facet.label} isSet={Boolean(value)} onRemove={() => onChange("")}>
+      <Picker
+        label={facet.label}
+        items={facet.items}
+        multiple={facet.multiple}
+        selected={selectedValues(facet, value)}
+        onSelect={(id) => onChange(facet.multiple ? toggleInList(value, id) : id)}
+      >
+        <ChipButton label={facet.label} value={value && valueLabel(facet, value)} />
+      </Picker>
+    </Chip>
+  );
+}
+
+/** Conditions that come from a link or a view, and can only be removed. */
+const FIXED_KEYS = ["text", "mentioned", "spam", "customer", "company"] as const;
+
+interface FilterChipsProps {
+  filter: Overrides;
+  /** Receives only the changed condition. An empty string removes it. */
+  onChange: (change: Overrides) => void;
+  /** Also offers the facets that have no value. */
+  showUnset?: boolean;
+  children?: ReactNode;
+}
+
+/** The conditions of a filter, each of which can be edited in place. */
+export function FilterChips({ filter, onChange, showUnset, children }: FilterChipsProps) {
+  const facets = useFacets().filter(({ key, items }) => filter[key] || (showUnset && items.length > 0));
+  return (
+    <div className={styles.chips}>
+      {children}
+      {FIXED_KEYS.filter((key) => filter[key]).map((key) => {
+        const label = t(`inbox.filter.${key}`, { value: filter[key] });
+        return (
+          <Chip key={key} label={label} isSet onRemove={() => onChange({ [key]: "" })}>
+            <span className={styles.label}>
+              <span className="truncate">{label}</span>
+            </span>
+          </Chip>
+        );
+      })}
+      {facets.map((facet) => (
+        <FacetChip
+          key={facet.key}
+          facet={facet}
+          value={filter[facet.key]}
+          onChange={(value) => onChange({ [facet.key]: value })}
+        />
+      ))}
+    </div>
+  );
+}

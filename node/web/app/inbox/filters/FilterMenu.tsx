@@ -1,0 +1,68 @@
+import { ListFilter } from "lucide-react";
+import { useState } from "react";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { Button, DialogTrigger, PickerList, Popover } from "@/ui";
+import styles from "./Filters.module.css";
+import { selectedValues, useFacets } from "./facets";
+import { type Overrides, toggleInList } from "./filter";
+
+interface FilterMenuProps {
+  filter: Overrides;
+  onChange: (change: Overrides) => void;
+}
+
+function Steps({ filter, onChange }: FilterMenuProps) {
+  const facets = useFacets().filter(({ items }) => items.length > 0);
+  const [chosen, setChosen] = useState<string>();
+  const facet = facets.find(({ key }) => key === chosen);
+  if (!facet) {
+    const items = facets.map(({ key, label, icon: Icon }) => ({ id: key, label, leading: <Icon /> }));
+    return (
+      <PickerList label={t("inbox.filter.by")} placeholder={t("inbox.filter.by")} items={items} onSelect={setChosen} />
+    );
+  }
+  const value = filter[facet.key];
+  return (
+    <PickerList
+      key={facet.key}
+      label={facet.label}
+      placeholder={facet.label}
+      items={facet.items}
+      multiple={facet.multiple}
+      selected={selectedValues(facet, value)}
+      onSelect={(id) => onChange({ [facet.key]: facet.multiple ? toggleInList(value, id) : id })}
+    />
+  );
+}
+
+/** Adds a condition in two steps: the property, and then its value. */
+export function FilterMenu({ filter, onChange }: FilterMenuProps) {
+  const [isOpen, setOpen] = useState(false);
+  useCommands([
+    {
+      id: "inbox.filter",
+      label: t("inbox.command.filter"),
+      group: t("inbox.title"),
+      icon: ListFilter,
+      shortcut: "f",
+      run: () => setOpen(true),
+    },
+  ]);
+  return (
+    <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
+      <Button variant="ghost" size="sm" icon={ListFilter}>
+        {t("inbox.filter.title")}
+      </Button>
+      <Popover label={t("inbox.filter.title")} className={styles.menu}>
+        <Steps
+          filter={filter}
+          onChange={(change) => {
+            setOpen(false);
+            onChange(change);
+          }}
+        />
+      </Popover>
+    </DialogTrigger>
+  );
+}

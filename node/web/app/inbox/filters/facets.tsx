@@ -1,0 +1,116 @@
+import {
+  CircleDot,
+  Flag,
+  Layers,
+  ListChecks,
+  type LucideIcon,
+  MessagesSquare,
+  Tag,
+  UserRound,
+  UsersRound,
+} from "lucide-react";
+import { useDirectory, useResources } from "@/data";
+import { t } from "@/i18n";
+import {
+  Avatar,
+  ChannelIcon,
+  channelLabel,
+  humanize,
+  type PickerItem,
+  PriorityIcon,
+  STATUS_ICONS,
+  statusLabel,
+} from "@/ui";
+import { useViews } from "../views/queries";
+import { type FilterKey, splitList } from "./filter";
+
+/** A property that conversations can be filtered by, with its possible values. */
+export interface Facet {
+  key: FilterKey;
+  label: string;
+  icon: LucideIcon;
+  items: PickerItem[];
+  /** Whether the parameter takes a comma-separated list. */
+  multiple?: boolean;
+}
+
+/** Returns the facets of the workspace. One that the workspace does not use has no items. */
+export function useFacets(): Facet[] {
+  const { agents = [], teams = [], queues = [] } = useDirectory().data ?? {};
+  const tags = useResources("tag").data ?? [];
+  const fields = useResources("conversation_field").data ?? [];
+  const channels = (useViews().data ?? []).flatMap(({ kind, filter }) => (kind === "channel" && filter.channel) || []);
+  const named = ({ name }: { name: string }) => ({ id: name, label: name });
+  return [
+    {
+      key: "status",
+      label: t("inbox.filter.status"),
+      icon: CircleDot,
+      multiple: true,
+      items: (["open", "pending", "snoozed", "resolved"] as const).map((id) => {
+        const Icon = STATUS_ICONS[id];
+        return { id, label: statusLabel(id), leading: <Icon /> };
+      }),
+    },
+    {
+      key: "assignee",
+      label: t("inbox.filter.assignee"),
+      icon: UserRound,
+      items: [
+        { id: "me", label: t("inbox.filter.me") },
+        { id: "none", label: t("inbox.view.unassigned") },
+        ...agents.map(({ agent, name }) => ({ id: agent, label: name, leading: <Avatar name={name} size="xs" /> })),
+      ],
+    },
+    {
+      key: "channel",
+      label: t("inbox.filter.channel"),
+      icon: MessagesSquare,
+      items: channels.map((id) => ({ id, label: channelLabel(id), leading: <ChannelIcon channel={id} /> })),
+    },
+    { key: "tag", label: t("inbox.filter.tag"), icon: Tag, multiple: true, items: tags.map(named) },
+    {
+      key: "priority_min",
+      label: t("inbox.filter.priority"),
+      icon: Flag,
+      items: [
+        { id: "9", label: t("inbox.filter.urgent"), leading: <PriorityIcon priority={9} /> },
+        { id: "7", label: t("inbox.filter.high"), leading: <PriorityIcon priority={7} /> },
+      ],
+    },
+    {
+      key: "queue",
+      label: t("inbox.filter.queue"),
+      icon: Layers,
+      items: queues.map(({ queue, name }) => ({ id: queue, label: name })),
+    },
+    { key: "team", label: t("inbox.filter.team"), icon: UsersRound, items: teams.map(named) },
+    {
+      key: "field",
+      label: t("inbox.filter.field"),
+      icon: ListChecks,
+      items: fields.flatMap(({ name, resource }) =>
+        resource.type === "bool"
+          ? [{ id: `${name}:true`, label: humanize(name) }]
+          : (resource.choices ?? []).map((choice) => ({
+              id: `${name}:${choice}`,
+              label: choice,
+              section: humanize(name),
+            })),
+      ),
+    },
+  ];
+}
+
+export function selectedValues(facet: Facet, value: string | undefined): string[] {
+  if (facet.multiple) return splitList(value);
+  return value ? [value] : [];
+}
+
+/** Returns the display text of a facet's value. The ID of a deleted agent or queue is not shown. */
+export function valueLabel(facet: Facet, value: string): string {
+  const isId = facet.key === "assignee" || facet.key === "queue";
+  return selectedValues(facet, value)
+    .map((id) => facet.items.find((item) => item.id === id)?.label ?? (isId ? t("common.unknown") : id))
+    .join(", ");
+}

@@ -1,0 +1,62 @@
+/** Query parameters of `GET /v1/conversations`, as a view stores them. */
+export type Filter = Record<string, string>;
+
+const FILTER_KEYS = [
+  "text",
+  "status",
+  "assignee",
+  "team",
+  "queue",
+  "channel",
+  "tag",
+  "priority_min",
+  "field",
+  "mentioned",
+  "spam",
+  "customer",
+  "company",
+  "sort",
+  "order",
+] as const;
+export type FilterKey = (typeof FILTER_KEYS)[number];
+
+/** Changes to a view's filter, as they appear in the URL. An empty string removes one of the view's conditions. */
+export type Overrides = Partial<Record<FilterKey, string>>;
+
+/** Reads the given search parameters as strings. The router has already parsed numbers and booleans. */
+export function readParams<Key extends string>(search: Record<string, unknown>, keys: readonly Key[]) {
+  const params: Partial<Record<Key, string>> = {};
+  for (const key of keys) {
+    if (search[key] != null) params[key] = String(search[key]);
+  }
+  return params;
+}
+
+export const readOverrides = (search: Record<string, unknown>): Overrides => readParams(search, FILTER_KEYS);
+
+export function applyOverrides(base: Filter, overrides: Partial<Filter>): Filter {
+  return Object.fromEntries(
+    Object.entries({ ...base, ...overrides }).flatMap(([key, value]) => (value ? [[key, value]] : [])),
+  );
+}
+
+/** Returns the smallest overrides that turn `base` into `filter`. */
+export function diffFilter(base: Filter, filter: Filter): Overrides {
+  return Object.fromEntries(
+    FILTER_KEYS.filter((key) => base[key] !== filter[key]).map((key) => [key, filter[key] ?? ""]),
+  );
+}
+
+/** Returns the distinct items of a comma-separated list. */
+export const splitList = (list = ""): string[] => [...new Set(list.split(",").filter(Boolean))];
+
+/** Adds an item to a comma-separated list, or removes it if it is there. */
+export function toggleInList(list: string | undefined, item: string): string {
+  const items = splitList(list);
+  return (items.includes(item) ? items.filter((other) => other !== item) : [...items, item]).join(",");
+}
+
+/** Returns a `querySerializer` for the API client that sends a filter and paging parameters. */
+export function serializeFilter(filter: Filter, paging: Partial<Filter>): () => string {
+  return () => new URLSearchParams(applyOverrides(filter, paging)).toString();
+}

@@ -1,0 +1,154 @@
+import { hashKey } from "@tanstack/react-query";
+import { CheckCheck } from "lucide-react";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
+import { BulkBar } from "../bulk/BulkBar";
+import { BulkStatus } from "../bulk/BulkStatus";
+import { SelectionSummary } from "../bulk/SelectionSummary";
+import { useSelection } from "../bulk/useSelection";
+import { FilterChips } from "../filters/FilterChips";
+import { FilterMenu } from "../filters/FilterMenu";
+import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
+import { SortMenu } from "../filters/SortMenu";
+import type { View } from "../views/queries";
+import type { ViewDraft } from "../views/ViewDialog";
+import { ConversationList } from "./ConversationList";
+import { EmptyList } from "./EmptyList";
+import styles from "./List.module.css";
+import { useConversationList } from "./queries";
+
+interface ListPaneProps {
+  view: View;
+  overrides: Overrides;
+  /** The number of the open conversation. */
+  current?: string;
+  onOverridesChange: (overrides: Overrides) => void;
+  onEditView: (draft: ViewDraft) => void;
+}
+
+/** A view's conversations, with filters, sorting and bulk actions. */
+export function ListPane({ view, overrides, current, onOverridesChange, onEditView }: ListPaneProps) {
+  const filter = applyOverrides(view.filter, overrides);
+  const { sort, order, ...conditions } = overrides;
+  const isFiltered = Object.keys(conditions).length > 0;
+  const listKey = hashKey([view.id, filter]);
+  const { query, rows } = useConversationList(filter, view.id === "mine" && !isFiltered);
+  const selection = useSelection(rows, listKey);
+  const count = selection.selected.size;
+  const canSelect = useCan("conversations:handle", "conversations:manage", "conversations:write");
+
+  const sortBy = (change: Overrides) => onOverridesChange(diffFilter(view.filter, applyOverrides(filter, change)));
+  // Removing a chip restores the view's own condition.
+  const filterBy = (change: Overrides) =>
+    onOverridesChange({ ...applyOverrides({}, { ...conditions, ...change }), sort, order });
+  const reset = () => onOverridesChange({ sort, order });
+
+  const group = t("inbox.title");
+  useCommands(
+    [
+      {
+        id: "inbox.selectAll",
+        label: t("inbox.select.all"),
+        group,
+        icon: CheckCheck,
+        shortcut: "shift+x",
+        run: selection.selectLoaded,
+      },
+    ],
+    canSelect,
+  );
+  useCommands(
+    [
+      {
+        id: "inbox.deselect",
+        label: t("inbox.select.clear"),
+        group,
+        hidden: true,
+        shortcut: "escape",
+        run: selection.clear,
+      },
+    ],
+    count > 0,
+  );
+
+  function content() {
+    if (query.isPending) return <SkeletonRows count={8} />;
+    if (query.isError && rows.length === 0)
+      return <ErrorState title={t("inbox.list.error")} error={query.error} onRetry={query.refetch} />;
+    if (rows.length === 0 && !query.hasNextPage)
+      return <EmptyList view={view} onReset={isFiltered ? reset : undefined} />;
+    return (
+      <ConversationList
+        key={listKey}
+        viewId={view.id}
+        filter={filter}
+        query={query}
+        rows={rows}
+        current={current}
+        selection={canSelect ? selection : undefined}
+      />
+    );
+  }
+
+  return (
+    <>
+      <div className={styles.toolbar}>
+        {canSelect && (
+          <Checkbox
+            className={styles.selectAll}
+            aria-label={t("inbox.select.all")}
+            isDisabled={rows.length === 0}
+            isSelected={count > 0 && count >= rows.length}
+            isIndeterminate={count > 0 && count < rows.length}
+            onChange={(isOn) => (isOn ? selection.selectLoaded() : selection.clear())}
+          />
+        )}
+        {count > 0 ? (
+          <SelectionSummary key={listKey} selection={selection} filter={filter} hasMore={query.hasNextPage} />
+        ) : (
+          <>
+            <FilterMenu filter={conditions} onChange={filterBy} />
+            <span className={styles.spacer} />
+            <SortMenu filter={filter} onChange={sortBy} />
+          </>
+        )}
+      </div>
+      {isFiltered && (
+        <div className={styles.filters}>
+          <FilterChips filter={conditions} onChange={filterBy} />
+          <div className={styles.filterActions}>
+            <Button size="sm" variant="ghost" onPress={reset}>
+              {t("common.clear")}
+            </Button>
+            <Button size="sm" onPress={() => onEditView({ view: view.editable ? view : undefined, filter })}>
+              {t(view.editable ? "inbox.views.update" : "inbox.views.save")}
+            </Button>
+          </div>
+        </div>
+      )}
+      {query.isError && rows.length > 0 && (
+        <Banner
+          tone="warning"
+          className={styles.banner}
+          action={
+            <Button size="sm" onPress={() => query.refetch()}>
+              {t("common.retry")}
+            </Button>
+          }
+        >
+          {t("inbox.list.outdated")}
+        </Banner>
+      )}
+      {query.data?.pages.some((page) => page.incomplete) && (
+        <Banner tone="warning" className={styles.banner}>
+          {t("search.incomplete")}
+        </Banner>
+      )}
+      {content()}
+      {count > 0 && <BulkBar conversations={[...selection.selected.values()]} onStart={selection.clear} />}
+      <BulkStatus />
+    </>
+  );
+}

@@ -1,0 +1,51 @@
+import { BookmarkPlus, Ellipsis, Pencil, Trash2 } from "lucide-react";
+import { useState } from "react";
+import { t } from "@/i18n";
+import { ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import type { Filter } from "../filters/filter";
+import { useOpenView } from "../location";
+import { deleteView, type View } from "./queries";
+import type { ViewDraft } from "./ViewDialog";
+
+/** Copies, edits or deletes a view. `filter` includes the changes that are not saved yet. */
+export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter; onEdit: (draft: ViewDraft) => void }) {
+  const [isDeleting, setDeleting] = useState(false);
+  const openView = useOpenView();
+  async function remove() {
+    await deleteView(view.id);
+    openView("mine");
+    toast(t("inbox.views.deleted"));
+  }
+  return (
+    <>
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("inbox.views.options")} />
+        <Menu placement="bottom end">
+          {view.editable && (
+            <MenuItem icon={Pencil} onAction={() => onEdit({ view, filter })}>
+              {t("inbox.views.edit")}
+            </MenuItem>
+          )}
+          <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
+            {t("inbox.views.saveAs")}
+          </MenuItem>
+          {view.editable && (
+            <MenuItem icon={Trash2} isDanger onAction={() => setDeleting(true)}>
+              {t("inbox.views.delete")}
+            </MenuItem>
+          )}
+        </Menu>
+      </MenuTrigger>
+      <ConfirmDialog
+        isOpen={isDeleting}
+        onOpenChange={setDeleting}
+        isDanger
+        title={t("inbox.views.deleteTitle", { name: view.name })}
+        confirmLabel={t("inbox.views.delete")}
+        onConfirm={remove}
+      >
+        {t(view.shared ? "inbox.views.deleteShared" : "inbox.views.deletePersonal")}
+      </ConfirmDialog>
+    </>
+  );
+}

@@ -1,0 +1,86 @@
+import { Link } from "@tanstack/react-router";
+import { ChevronDown, Plus } from "lucide-react";
+import { t } from "@/i18n";
+import { ChannelIcon, ErrorState, formatNumber, Skeleton } from "@/ui";
+import { prefetchList } from "../list/queries";
+import { keepPins } from "../location";
+import { viewIcon } from "./icons";
+import { useViews, type View, viewName } from "./queries";
+import styles from "./ViewNav.module.css";
+
+const GROUPS = ["personal", "shared", "queue", "team", "channel"] as const;
+
+function groupOf({ kind, shared }: View) {
+  if (kind !== "saved") return kind;
+  return shared ? "shared" : "personal";
+}
+
+function ViewLink({ view, onNavigate }: { view: View; onNavigate?: () => void }) {
+  const Icon = viewIcon(view);
+  const prefetch = () => prefetchList(view.filter);
+  return (
+    <Link
+      to="/inbox/$view"
+      params={{ view: view.id }}
+      search={keepPins}
+      activeOptions={{ includeSearch: false }}
+      className={styles.item}
+      onClick={onNavigate}
+      onPointerEnter={prefetch}
+      onFocus={prefetch}
+    >
+      {view.kind === "channel" ? <ChannelIcon channel={view.filter.channel ?? view.name} /> : <Icon />}
+      <span className="truncate">{viewName(view)}</span>{" "}
+      {view.count ? <span className={styles.count}>{formatNumber(view.count, { notation: "compact" })}</span> : null}
+    </Link>
+  );
+}
+
+/** All views, grouped by kind. */
+export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onCreate: () => void }) {
+  const { data: views, error, refetch } = useViews();
+  if (!views && error) return <ErrorState compact title={t("inbox.views.error")} onRetry={refetch} />;
+  if (!views)
+    return (
+      <div className={styles.loading}>
+        {[90, 130, 110, 100, 70].map((width) => (
+          <Skeleton key={width} width={width} />
+        ))}
+      </div>
+    );
+  const groups = Map.groupBy(views, groupOf);
+  const links = (members: View[] = []) =>
+    members.map((view) => <ViewLink key={view.id} view={view} onNavigate={onNavigate} />);
+  return (
+    <nav aria-label={t("inbox.views.title")} className={styles.nav}>
+      {links(groups.get("built_in"))}
+      {GROUPS.filter((group) => group === "personal" || groups.has(group)).map((group) => (
+        <details key={group} open className={styles.group}>
+          <summary>
+            {t(`inbox.group.${group}`)}
+            <ChevronDown size={12} className={styles.chevron} />
+          </summary>
+          {links(groups.get(group))}
+          {group === "personal" && (
+            <button type="button" className={styles.item} onClick={onCreate}>
+              <Plus />
+              {t("inbox.views.new")}
+            </button>
+          )}
+        </details>
+      ))}
+    </nav>
+  );
+}
+
+/** The most used views in one row, for windows that have no room for `ViewNav`. */
+export function ViewTabs() {
+  const views = useViews().data?.filter(({ id }) => ["mine", "unassigned", "all"].includes(id));
+  return (
+    <nav aria-label={t("inbox.views.title")} className={styles.tabs}>
+      {views?.map((view) => (
+        <ViewLink key={view.id} view={view} />
+      ))}
+    </nav>
+  );
+}

@@ -1,0 +1,28 @@
+import {
+  AlarmClock,
+  AtSign,
+  Bookmark,
+  CircleCheck,
+  CircleDashed,
+  Inbox,
+  Layers,
+  type LucideIcon,
+  MessagesSquare,
+  OctagonAlert,
+  UsersRound,
+} from "lucide-react";
+import type { View } from "./queries";
+
+const ICONS: Record<string, LucideIcon> = {
+  mine: Inbox,
+  unassigned: CircleDashed,
+  mentions: AtSign,
+  snoozed: AlarmClock,
+  resolved: CircleCheck,
+  spam: OctagonAlert,
+  queue: Layers,
+  team: UsersRound,
+  saved: Bookmark,
+};
+
+export const viewIcon = ({ id, kind }: View): LucideIcon => ICONS[kind === "built_in" ? id : kind] ?? MessagesSquare;

@@ -1,0 +1,48 @@
+import { useQuery } from "@tanstack/react-query";
+import { api, keys, queryClient, refresh, unwrap } from "@/data";
+import { isMessageKey, t } from "@/i18n";
+import { channelLabel } from "@/ui";
+
+const fetchViews = async () => (await unwrap(api.GET("/v1/views"))).views;
+
+export type View = Awaited<ReturnType<typeof fetchViews>>[number];
+
+/** Returns the user's views with live counts. */
+export function useViews() {
+  return useQuery({ queryKey: keys.views, queryFn: fetchViews });
+}
+
+export function viewName({ id, kind, name, filter }: View): string {
+  const key = `inbox.view.${id}`;
+  if (kind === "built_in" && isMessageKey(key)) return t(key);
+  return kind === "channel" ? channelLabel(filter.channel ?? name) : name;
+}
+
+async function updateCache(change: (views: View[]) => View[]) {
+  // A response that is in flight predates the change.
+  await queryClient.cancelQueries({ queryKey: keys.views });
+  queryClient.setQueryData<View[]>(keys.views, (views = []) => change(views));
+  refresh({ queryKey: keys.views });
+}
+
+/** Creates a view, or replaces the one with `id`. Throws an `ApiError`. */
+export async function saveView(
+  { name, filter, shared }: Pick<View, "name" | "filter" | "shared">,
+  id?: string,
+): Promise<View> {
+  const body = { name, filter, shared };
+  const saved = id
+    ? await unwrap(api.PUT("/v1/views/{view}", { params: { path: { view: id } }, body }))
+    : await unwrap(api.POST("/v1/views", { body }));
+  await updateCache((views) => {
+    const index = views.findIndex((view) => view.id === saved.id);
+    return index < 0 ? [...views, saved] : views.with(index, saved);
+  });
+  return saved;
+}
+
+/** Deletes a saved view. Throws an `ApiError`. */
+export async function deleteView(id: string): Promise<void> {
+  await unwrap(api.DELETE("/v1/views/{view}", { params: { path: { view: id } } }));
+  await updateCache((views) => views.filter((view) => view.id !== id));
+}

@@ -1,0 +1,175 @@
+import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import { CircleDashed, Layers, Plus, TagIcon, UsersRound } from "lucide-react";
+import { useState } from "react";
+import { accessTo } from "@/conversation/access";
+import { AssigneePicker, TagPicker } from "@/conversation/pickers";
+import { errorMessage, updateConversation, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/shell/commands";
+import {
+  Avatar,
+  Button,
+  formatDateTime,
+  humanize,
+  Picker,
+  PRIORITIES,
+  PriorityIcon,
+  Properties,
+  Property,
+  priorityLabel,
+  priorityLevel,
+  Section,
+  Tag,
+  toast,
+} from "@/ui";
+import { CustomField } from "./CustomField";
+import styles from "./Panel.module.css";
+import { NO_VALUE, ValueButton } from "./ValueButton";
+
+/** The conversation's properties, each of which is saved as soon as it changes. */
+export function Details({ conversation }: { conversation: Conversation }) {
+  const { assignee, assignee_name, team, queue, disposition, rating, tags = [] } = conversation;
+  const priority = conversation.priority ?? 5;
+  const { teams = [], queues = [] } = useDirectory().data ?? {};
+  const fields = useResources("conversation_field").data ?? [];
+  const { queueName } = useNames();
+  const canEdit = accessTo(conversation, useSession()).canUpdate;
+  const canDescribe = useCan("conversations:write") || canEdit;
+  const [isTagging, setTagging] = useState(false);
+  useCommands(
+    [
+      {
+        id: "panel.tag",
+        label: t("panel.addTag"),
+        group: t("conversation.title"),
+        icon: TagIcon,
+        shortcut: "t",
+        run: () => setTagging(true),
+      },
+    ],
+    canDescribe,
+  );
+
+  async function save(update: ConversationUpdate): Promise<boolean> {
+    try {
+      await updateConversation(conversation.conversation, update);
+      return true;
+    } catch (error) {
+      toast.error(t("panel.notSaved"), { description: errorMessage(error) });
+      return false;
+    }
+  }
+
+  return (
+    <Section title={t("panel.details")} className={styles.first}>
+      <Properties>
+        <Property label={t("inbox.filter.assignee")}>
+          <AssigneePicker
+            value={assignee ?? null}
+            onChange={(next) => save({ assignee: next, if_unassigned: !assignee })}
+          >
+            <ValueButton
+              label={t("inbox.filter.assignee")}
+              value={assignee_name}
+              placeholder={t("inbox.view.unassigned")}
+              isDisabled={!canEdit}
+              leading={assignee_name ? <Avatar name={assignee_name} size="xs" /> : <CircleDashed />}
+            />
+          </AssigneePicker>
+        </Property>
+        {(team || teams.length > 0) && (
+          <Property label={t("inbox.filter.team")}>
+            <Picker
+              label={t("inbox.filter.team")}
+              items={[
+                ...teams.map(({ name }) => ({ id: name, label: name })),
+                { id: NO_VALUE, label: t("panel.noTeam") },
+              ]}
+              selected={[team ?? NO_VALUE]}
+              onSelect={(id) => save({ team: id === NO_VALUE ? null : id })}
+            >
+              <ValueButton
+                label={t("inbox.filter.team")}
+                value={team}
+                placeholder={t("panel.noTeam")}
+                isDisabled={!canEdit}
+                leading={<UsersRound />}
+              />
+            </Picker>
+          </Property>
+        )}
+        <Property label={t("inbox.filter.queue")}>
+          <Picker
+            label={t("inbox.filter.queue")}
+            items={queues.map(({ queue: id, name }) => ({ id, label: name }))}
+            selected={queue ? [queue] : []}
+            onSelect={(id) => id !== queue && save({ queue: id })}
+          >
+            <ValueButton
+              label={t("inbox.filter.queue")}
+              value={queue && queueName(queue)}
+              isDisabled={!canEdit}
+              leading={<Layers />}
+            />
+          </Picker>
+        </Property>
+        <Property label={t("inbox.filter.priority")}>
+          <Picker
+            label={t("inbox.filter.priority")}
+            items={PRIORITIES.map((level) => ({
+              id: String(level),
+              label: priorityLabel(level),
+              leading: <PriorityIcon priority={level} />,
+            }))}
+            selected={PRIORITIES.filter((level) => priorityLevel(level) === priorityLevel(priority)).map(String)}
+            onSelect={(id) => save({ priority: Number(id) })}
+          >
+            <ValueButton
+              label={t("inbox.filter.priority")}
+              value={priorityLabel(priority)}
+              isDisabled={!canEdit}
+              leading={<PriorityIcon priority={priority} />}
+            />
+          </Picker>
+        </Property>
+        <Property label={t("panel.attribute.tags")}>
+          <div className={styles.tags}>
+            {tags.map((tag) => (
+              <Tag key={tag} onRemove={canDescribe ? () => save({ remove_tags: [tag] }) : undefined}>
+                {tag}
+              </Tag>
+            ))}
+            {canDescribe ? (
+              <TagPicker
+                isOpen={isTagging}
+                onOpenChange={setTagging}
+                value={tags}
+                onToggle={(tag, isOn) => save(isOn ? { add_tags: [tag] } : { remove_tags: [tag] })}
+              >
+                <Button size="sm" variant="ghost" icon={Plus} aria-label={t("panel.addTag")} className={styles.addTag}>
+                  {tags.length === 0 && t("panel.addTag")}
+                </Button>
+              </TagPicker>
+            ) : (
+              tags.length === 0 && <span className={styles.muted}>{t("common.none")}</span>
+            )}
+          </div>
+        </Property>
+        {fields.map(({ name, resource }) => (
+          <Property key={name} label={<span title={resource.description}>{humanize(name)}</span>}>
+            <CustomField
+              label={humanize(name)}
+              field={resource}
+              value={conversation.fields?.[name]}
+              isDisabled={!canDescribe}
+              onSave={(value) => save({ fields: { [name]: value } })}
+            />
+          </Property>
+        ))}
+        {disposition && <Property label={t("conversation.disposition")}>{humanize(disposition)}</Property>}
+        {rating != null && <Property label={t("panel.rating")}>{t("panel.ratingValue", { rating })}</Property>}
+        <Property label={t("panel.started")}>{formatDateTime(conversation.started_at_ms)}</Property>
+      </Properties>
+    </Section>
+  );
+}

@@ -1,0 +1,44 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { useEffect, useState } from "react";
+import { ContactCard } from "@/contacts/ContactCard";
+import { useCan, useResources } from "@/data";
+import { ErrorBoundary, SkeletonRows } from "@/ui";
+import { Articles } from "./Articles";
+import { Context, Summary } from "./Context";
+import { Details } from "./Details";
+import { History } from "./History";
+import { Integration } from "./Integration";
+import { Routing } from "./Routing";
+
+/** Lets the transcript load first, and spares external systems while an agent skims through a list. */
+const LOOKUP_DELAY_MS = 150;
+
+/**
+ * Everything about a conversation besides its transcript. A section that fails leaves the others working. Key it by the
+ * conversation's ID. `onInsert` is called when an article has been added to the draft.
+ */
+export function SidePanel({ conversation, onInsert }: { conversation: Conversation; onInsert?: () => void }) {
+  const canReadContacts = useCan("contacts:read");
+  const integrations = useResources("integration").data ?? [];
+  const [isSettled, setSettled] = useState(false);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(true), LOOKUP_DELAY_MS);
+    return () => clearTimeout(timer);
+  }, []);
+  const lookups = [
+    canReadContacts && <ContactCard key="contact" customer={conversation.customer} />,
+    <Context key="context" conversation={conversation} />,
+    ...integrations.map(({ name }) => (
+      <Integration key={`integration ${name}`} name={name} conversation={conversation} />
+    )),
+    canReadContacts && <History key="history" conversation={conversation} />,
+    <Articles key="articles" conversation={conversation} onInsert={onInsert} />,
+    <Routing key="routing" conversation={conversation} />,
+  ];
+  const sections = [
+    <Details key="details" conversation={conversation} />,
+    <Summary key="summary" conversation={conversation} />,
+    ...(isSettled ? lookups : [<SkeletonRows key="loading" count={2} />]),
+  ];
+  return sections.map((section) => section && <ErrorBoundary key={section.key}>{section}</ErrorBoundary>);
+}

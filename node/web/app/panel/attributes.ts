@@ -1,0 +1,50 @@
+import type { Conversation, Schemas } from "@kaiwa/sdk";
+import { isMessageKey, t } from "@/i18n";
+import { humanize } from "@/ui/format";
+
+/** Attributes that kaiwa keeps for itself, or that have their own place on the screen. */
+const TECHNICAL = new Set([
+  "answer_until_ms",
+  "external_id",
+  "in_call",
+  "labelled",
+  "mail_id",
+  "model_summary",
+  "on_hold",
+  "subject",
+  "summary",
+]);
+
+export const isTechnical = (name: string): boolean => TECHNICAL.has(name) || name.startsWith("field.");
+
+export function attributeLabel(name: string): string {
+  const key = `panel.attribute.${name}`;
+  return isMessageKey(key) ? t(key) : humanize(name);
+}
+
+export interface VisibleAttribute {
+  key: string;
+  /** The key without its `staff.` or `token.` prefix. */
+  name: string;
+  value: Schemas["Attribute"];
+  verification?: Schemas["Verification"] | null;
+}
+
+/** Returns the attributes for an agent to read. A value from several sources appears once, verified if any source is. */
+export function visibleAttributes({
+  attributes = {},
+  attribute_verification,
+}: Pick<Conversation, "attributes" | "attribute_verification">): VisibleAttribute[] {
+  const distinct = new Map<string, VisibleAttribute>();
+  for (const [key, value] of Object.entries(attributes)) {
+    const name = key.replace(/^(staff|token)\./, "");
+    if (isTechnical(name) || value === "" || (name === "automatic" && value === false)) continue;
+    const identity = JSON.stringify([name, value]);
+    if (!distinct.get(identity)?.verification?.verified)
+      distinct.set(identity, { key, name, value, verification: attribute_verification?.[key] });
+  }
+  return [...distinct.values()];
+}
+
+/** Returns whether a value from outside is safe to use as a link. */
+export const isWebUrl = (text: string): boolean => /^https?:\/\/\S+$/i.test(text);

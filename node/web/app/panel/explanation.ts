@@ -1,0 +1,75 @@
+import type { Conversation, Schemas } from "@kaiwa/sdk";
+import { isMessageKey, t } from "@/i18n";
+import { humanize } from "@/ui/format";
+
+/** One stage of routing, as a sentence with supporting facts. */
+export interface Step {
+  text: string;
+  details: string[];
+}
+
+interface Names {
+  agentName(id?: string | null): string;
+  queueName(id?: string | null): string;
+}
+
+function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): string {
+  const [kind, ...argument] = predicate.split(":");
+  const key = `panel.excluded.${kind}`;
+  return isMessageKey(key)
+    ? t(key, { count, name: humanize(argument.join(":")) })
+    : t("panel.excluded.attribute", { count, name: humanize(predicate) });
+}
+
+const FACTORS_WITH_VALUE = [
+  [/^assigned manually by (.+)$/, "panel.factor.manual"],
+  [/^received in a warm transfer from (.+)$/, "panel.factor.transfer"],
+  [/^transferred by (.+?)(?: during a conference)?$/, "panel.factor.transfer"],
+  [/^first of (\d+) agents to accept$/, "panel.factor.first"],
+] as const;
+
+/** Translates one clause of `tie_break`, which the router records in English. An unknown clause is quoted. */
+function factor(clause: string): string {
+  for (const [pattern, key] of FACTORS_WITH_VALUE) {
+    const value = pattern.exec(clause)?.[1];
+    if (value) return t(key, { value });
+  }
+  const key = `panel.factor.${clause.replace(/, then .*/, "").replace(/\W+/g, "_")}`;
+  return t(isMessageKey(key) ? key : "panel.factor.other", { value: clause });
+}
+
+/** Describes how a conversation reached its queue, and then why it is waiting or how its agent was chosen. */
+export function explain(
+  conversation: Pick<Conversation, "rule" | "queue" | "phase" | "assignee" | "agent" | "relaxed">,
+  { decided, position, removed }: Pick<Schemas["ExplanationResponse"], "decided" | "position" | "removed">,
+  names: Names,
+): Step[] {
+  const { rule, queue, phase, relaxed } = conversation;
+  const steps: Step[] = [];
+  const add = (text: string, details: string[] = []) => steps.push({ text, details });
+  if (rule) add(t("panel.routing.rule", { rule }));
+  if (queue)
+    add(t("panel.routing.queue", { queue: names.queueName(queue) }), relaxed ? [t("panel.routing.relaxed")] : []);
+
+  const agent = decided?.best[0]?.agent;
+  if (phase === "waiting") {
+    add(
+      position ? t("panel.routing.position", { position }) : t("panel.routing.waiting"),
+      removed.length > 0 ? removed.map(exclusion) : [t("panel.routing.pick")],
+    );
+  } else if (decided && agent) {
+    if (decided.considered > 0)
+      add(t("panel.routing.considered", { count: decided.considered }), decided.removed.map(exclusion));
+    // Any candidate can win an offer that goes to several agents at once.
+    const chosen =
+      decided.best.find((candidate) => candidate.agent === (conversation.agent ?? conversation.assignee))?.agent ??
+      agent;
+    add(
+      t(phase === "offered" ? "panel.routing.offered" : "panel.routing.assigned", { name: names.agentName(chosen) }),
+      decided.tie_break.split("; ").filter(Boolean).map(factor),
+    );
+  } else {
+    add(t("panel.routing.undecided"));
+  }
+  return steps;
+}

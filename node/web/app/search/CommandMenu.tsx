@@ -1,0 +1,121 @@
+import { useNavigate } from "@tanstack/react-router";
+import { ChevronRight, Command as CommandIcon, MessageSquare, Search } from "lucide-react";
+import { useEffect, useState } from "react";
+import * as Aria from "react-aria-components";
+import { customerName, getConversation, useAgentState } from "@/data";
+import { t } from "@/i18n";
+import { referenceOf } from "@/inbox/location";
+import { type Command, useCommandList, useCommands } from "@/shell/commands";
+import { ConfirmDialog, MenuItem, MenuSection, Modal } from "@/ui";
+import styles from "./CommandMenu.module.css";
+
+function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
+  const [input, setInput] = useState("");
+  const { contains } = Aria.useFilter({ sensitivity: "base" });
+  const navigate = useNavigate();
+  const conversations = Object.values(useAgentState((state) => state.active)).map(
+    (conversation): Command => ({
+      id: conversation.conversation,
+      label: `${customerName(getConversation(conversation.conversation) ?? conversation)} #${conversation.number}`,
+      group: t("search.commands.conversations"),
+      icon: MessageSquare,
+      run: () => navigate({ to: "/conversations/$number", params: { number: referenceOf(conversation) } }),
+    }),
+  );
+  const text = input.trim();
+  const matches = [...useCommandList(), ...conversations].filter(
+    ({ label, hidden }) => !hidden && text.split(/\s+/).every((word) => contains(label, word)),
+  );
+  if (matches.length === 0) {
+    matches.push({
+      id: "search",
+      label: t("search.commands.searchFor", { text }),
+      group: t("search.commands.none"),
+      icon: Search,
+      run: () => navigate({ to: "/search", search: { text } }),
+    });
+  }
+  // Registration order depends on what was opened first, so the order of the groups is fixed here.
+  const first = [t("conversation.title"), t("inbox.title"), t("search.commands.conversations")];
+  const rank = (group: string) => (first.includes(group) ? first.indexOf(group) : first.length);
+  const groups = [...Map.groupBy(matches, ({ group }) => group)].sort(
+    ([a], [b]) => rank(a) - rank(b) || a.localeCompare(b),
+  );
+  return (
+    <Aria.Autocomplete inputValue={input} onInputChange={setInput}>
+      <Aria.TextField aria-label={t("search.commands.input")} autoFocus className={styles.input}>
+        <CommandIcon />
+        <Aria.Input role="combobox" aria-expanded aria-haspopup="menu" placeholder={t("search.commands.placeholder")} />
+      </Aria.TextField>
+      <Aria.Menu aria-label={t("search.commands.title")} className={styles.menu}>
+        {groups.map(([group, commands]) => (
+          <MenuSection key={group} title={group}>
+            {commands.map((command) => (
+              <MenuItem
+                key={command.id}
+                id={command.id}
+                icon={command.icon ?? ChevronRight}
+                shortcut={command.shortcut}
+                onAction={() => onChoose(command)}
+              >
+                {command.label}
+              </MenuItem>
+            ))}
+          </MenuSection>
+        ))}
+      </Aria.Menu>
+    </Aria.Autocomplete>
+  );
+}
+
+/** Runs any registered command by name. A destructive one must be confirmed, with the focus on Cancel. */
+export function CommandMenu() {
+  const [isOpen, setOpen] = useState(false);
+  const [chosen, setChosen] = useState<Command>();
+  const [confirming, setConfirming] = useState<Command>();
+  useCommands([
+    {
+      id: "commandMenu",
+      label: t("search.commands.title"),
+      group: t("inbox.title"),
+      shortcut: "mod+k",
+      hidden: true,
+      run: () => setOpen(true),
+    },
+  ]);
+  // The command runs after the menu has given back the focus, because many commands move it.
+  useEffect(() => {
+    if (!chosen) return;
+    const frame = requestAnimationFrame(() => {
+      setChosen(undefined);
+      if (chosen.destructive) setConfirming(chosen);
+      else chosen.run();
+    });
+    return () => cancelAnimationFrame(frame);
+  }, [chosen]);
+  return (
+    <>
+      {isOpen && (
+        <Modal isOpen onOpenChange={setOpen} label={t("search.commands.title")} className={styles.modal}>
+          <CommandList
+            onChoose={(command) => {
+              setOpen(false);
+              setChosen(command);
+            }}
+          />
+        </Modal>
+      )}
+      {confirming && (
+        <ConfirmDialog
+          isOpen
+          onOpenChange={() => setConfirming(undefined)}
+          title={t("search.commands.confirm", { label: confirming.label })}
+          confirmLabel={confirming.label}
+          onConfirm={confirming.run}
+        >
+          {t("search.commands.confirmHint")}
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,69 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { Link } from "@tanstack/react-router";
+import { Fragment } from "react";
+import { customerName } from "@/data";
+import { t } from "@/i18n";
+import { referenceOf } from "@/inbox/location";
+import { attributeLabel, isTechnical } from "@/panel/attributes";
+import { Avatar, channelLabel, formatDate, formatDateTime, StatusBadge, Tag } from "@/ui";
+import styles from "./SearchPage.module.css";
+
+type Excerpt = Schemas["SearchExcerpt"];
+
+function Highlighted({ text, highlights }: Excerpt) {
+  return (
+    <>
+      {highlights.map(({ start, end }, index) => (
+        <Fragment key={start}>
+          {text.slice(highlights[index - 1]?.end ?? 0, start)}
+          <mark>{text.slice(start, end)}</mark>
+        </Fragment>
+      ))}
+      {text.slice(highlights.at(-1)?.end ?? 0)}
+    </>
+  );
+}
+
+const fieldName = (field: string) => field.slice(field.lastIndexOf(".") + 1);
+
+/** A search result with the passages that matched. */
+export function ConversationHit({ conversation, excerpts }: Schemas["ConversationMatch"]) {
+  const { number, subject, channel, status, started_at_ms, assignee_name, preview, tags } = conversation;
+  const name = customerName(conversation);
+  // A match in the name or subject is highlighted in place instead of being repeated.
+  const inPlace = (text: string) => (
+    <Highlighted {...(excerpts.find((excerpt) => excerpt.text === text) ?? { text, highlights: [] })} />
+  );
+  const passages = excerpts.filter(
+    ({ field, text }) =>
+      !field || (text !== name && text !== subject && field !== "customer" && !isTechnical(fieldName(field))),
+  );
+  return (
+    <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.hit}>
+      <Avatar name={name} channel={channel} />
+      <div className={styles.body}>
+        <div className={styles.title}>
+          <span className="truncate">{inPlace(subject || name)}</span>
+          <StatusBadge status={status} />
+        </div>
+        {passages.map((excerpt) => (
+          <p key={`${excerpt.seq} ${excerpt.field} ${excerpt.text}`}>
+            {excerpt.field && <span className={styles.muted}>{attributeLabel(fieldName(excerpt.field))}: </span>}
+            <Highlighted {...excerpt} />
+          </p>
+        ))}
+        {passages.length === 0 && preview && <p className="truncate">{preview.text}</p>}
+        <div className={styles.meta}>
+          <span>#{number}</span>
+          {subject && <span>{inPlace(name)}</span>}
+          <span>{channelLabel(channel)}</span>
+          <span title={formatDateTime(started_at_ms)}>{formatDate(started_at_ms)}</span>
+          {assignee_name && <span>{t("inbox.row.assignee", { name: assignee_name })}</span>}
+          {tags?.map((tag) => (
+            <Tag key={tag}>{tag}</Tag>
+          ))}
+        </div>
+      </div>
+    </Link>
+  );
+}

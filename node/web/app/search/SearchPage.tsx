@@ -1,0 +1,82 @@
+import { useNavigate, useSearch } from "@tanstack/react-router";
+import { BookmarkPlus, Search } from "lucide-react";
+import { useEffect, useEffectEvent, useState } from "react";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { FilterChips } from "@/inbox/filters/FilterChips";
+import { applyOverrides } from "@/inbox/filters/filter";
+import { SortMenu } from "@/inbox/filters/SortMenu";
+import { ViewDialog } from "@/inbox/views/ViewDialog";
+import { Button, EmptyState, PageHeader, SearchField, usePageTitle } from "@/ui";
+import { ContactResults } from "./ContactResults";
+import { ConversationResults } from "./ConversationResults";
+import { DateFilter } from "./DateFilter";
+import { type SearchParams, toFilter } from "./params";
+import styles from "./SearchPage.module.css";
+
+const TYPING_PAUSE_MS = 300;
+
+function QueryField({ text, onSearch }: { text: string; onSearch: (text: string) => void }) {
+  // What was typed but is not in the URL yet.
+  const [typed, setTyped] = useState<string>();
+  if (typed === text) setTyped(undefined);
+  const search = useEffectEvent(onSearch);
+  useEffect(() => {
+    if (typed === undefined) return;
+    const timer = setTimeout(() => search(typed), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  return (
+    <SearchField
+      size="lg"
+      autoFocus
+      aria-label={t("search.terms")}
+      placeholder={t("search.termsPlaceholder")}
+      value={typed ?? text}
+      onChange={setTyped}
+      onSubmit={onSearch}
+    />
+  );
+}
+
+export function SearchPage() {
+  const params = useSearch({ from: "/app/search" });
+  const navigate = useNavigate();
+  const change = (changed: SearchParams) =>
+    navigate({ to: "/search", search: applyOverrides({}, { ...params, ...changed }), replace: true });
+  const { text = "", from, to, ...conditions } = params;
+  const filter = toFilter(params);
+  const hasQuery = Object.keys(filter).length > 0;
+  const canReadContacts = useCan("contacts:read");
+  const [isSaving, setSaving] = useState(false);
+  usePageTitle(t("common.search"));
+  return (
+    <>
+      <PageHeader title={t("common.search")}>
+        {/* A view follows current work, so it has no fixed dates. */}
+        {hasQuery && !filter.number && !from && !to && (
+          <Button size="sm" icon={BookmarkPlus} onPress={() => setSaving(true)}>
+            {t("inbox.views.save")}
+          </Button>
+        )}
+      </PageHeader>
+      <div className={styles.scroller}>
+        <div className={styles.page}>
+          <div className={styles.section}>
+            <QueryField text={text} onSearch={(next) => change({ text: next })} />
+            <FilterChips showUnset filter={conditions} onChange={change}>
+              <DateFilter range={{ from, to }} onChange={change} />
+            </FilterChips>
+          </div>
+          {filter.text && canReadContacts && <ContactResults text={filter.text} />}
+          {hasQuery ? (
+            <ConversationResults filter={filter} actions={<SortMenu filter={filter} onChange={change} />} />
+          ) : (
+            <EmptyState icon={Search} title={t("search.start")} description={t("search.startHint")} />
+          )}
+        </div>
+      </div>
+      {isSaving && <ViewDialog draft={{ filter }} onClose={() => setSaving(false)} />}
+    </>
+  );
+}

@@ -1,0 +1,39 @@
+import { Outlet, useLocation } from "@tanstack/react-router";
+import { type ReactElement, useEffect } from "react";
+import { ConnectionBanner, Offers } from "@/agent";
+import { t } from "@/i18n";
+import { CommandMenu } from "@/search/CommandMenu";
+import styles from "./AppShell.module.css";
+import { listenForShortcuts } from "./commands";
+import { Isolated } from "./Isolated";
+import { NavigationRail } from "./NavigationRail";
+import { prefetchChunks } from "./prefetch";
+import { TopBar } from "./TopBar";
+
+const CONVERSATION_PATH = /^\/(inbox\/[^/]+|conversations)\/[^/]+/;
+
+/** The frame around every signed-in page. */
+export function AppShell(): ReactElement {
+  const showsConversation = useLocation({ select: ({ pathname }) => CONVERSATION_PATH.test(pathname) });
+  useEffect(listenForShortcuts, []);
+  useEffect(prefetchChunks, []);
+  return (
+    <div className={styles.shell} data-conversation={showsConversation || undefined}>
+      <a href="#main" className={styles.skip}>
+        {t("shell.skip")}
+      </a>
+      <TopBar />
+      <NavigationRail />
+      <main id="main" tabIndex={-1} className={styles.main}>
+        <Outlet />
+      </main>
+      <Isolated>
+        <Offers />
+      </Isolated>
+      <ConnectionBanner />
+      <Isolated>
+        <CommandMenu />
+      </Isolated>
+    </div>
+  );
+}

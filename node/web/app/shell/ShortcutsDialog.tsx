@@ -1,0 +1,48 @@
+import { t } from "@/i18n";
+import { Dialog, Kbd, Switch } from "@/ui";
+import { useCommandList } from "./commands";
+import { usePreferences } from "./preferences";
+import styles from "./ShortcutsDialog.module.css";
+
+/** Lists the shortcuts that work on the current screen. */
+export function ShortcutsDialog({ onOpenChange }: { onOpenChange: (isOpen: boolean) => void }) {
+  const groups = Map.groupBy(
+    useCommandList().filter(({ shortcut }) => shortcut),
+    ({ group }) => group,
+  );
+  const isEnabled = usePreferences((state) => state.singleKeyShortcuts);
+  return (
+    <Dialog
+      isOpen
+      onOpenChange={onOpenChange}
+      size="lg"
+      title={t("shell.shortcuts")}
+      description={t("shell.shortcutsHint")}
+    >
+      <div className={styles.groups}>
+        {[...groups].map(([group, commands]) => (
+          <section key={group}>
+            <h3>{group}</h3>
+            <dl>
+              {commands.map(({ id, label, shortcut = "" }) => (
+                <div key={id} className={styles.row}>
+                  <dt>{label}</dt>
+                  <dd>
+                    <Kbd shortcut={shortcut} />
+                  </dd>
+                </div>
+              ))}
+            </dl>
+          </section>
+        ))}
+      </div>
+      <Switch
+        isSelected={isEnabled}
+        onChange={(singleKeyShortcuts) => usePreferences.setState({ singleKeyShortcuts })}
+        description={t("shell.singleKeyHint")}
+      >
+        {t("shell.singleKey")}
+      </Switch>
+    </Dialog>
+  );
+}

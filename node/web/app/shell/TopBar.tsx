@@ -1,0 +1,86 @@
+import { SquarePen } from "lucide-react";
+import { lazy, useState } from "react";
+import { NotificationsButton, StatusMenu } from "@/agent";
+import { useCan, useDirectory, useSession } from "@/data";
+import { DemoPanel } from "@/demo/DemoPanel";
+import { t } from "@/i18n";
+import { SearchBox } from "@/search/SearchBox";
+import { Button, IconButton, Logo, Tooltip, useIsPhone, useMediaQuery } from "@/ui";
+import styles from "./AppShell.module.css";
+import { useCommands } from "./commands";
+import { destinationsFor } from "./destinations";
+import { Isolated } from "./Isolated";
+import { UserMenu } from "./UserMenu";
+
+const NewConversationDialog = lazy(async () => ({
+  default: (await import("@/conversation/NewConversationDialog")).NewConversationDialog,
+}));
+
+function NewConversation() {
+  const [isOpen, setOpen] = useState(false);
+  const isWide = useMediaQuery("(min-width: 1200px)");
+  const label = t("shell.newConversation");
+  const run = () => setOpen(true);
+  useCommands([
+    { id: "conversation.new", label, group: t("shell.group.general"), icon: SquarePen, shortcut: "c", run },
+  ]);
+  return (
+    <>
+      {isWide ? (
+        <Tooltip content={label} shortcut="c">
+          <Button icon={SquarePen} onPress={run}>
+            {label}
+          </Button>
+        </Tooltip>
+      ) : (
+        <IconButton icon={SquarePen} label={label} shortcut="c" onPress={run} />
+      )}
+      {isOpen && (
+        <Isolated onError={() => setOpen(false)}>
+          <NewConversationDialog isOpen onOpenChange={setOpen} />
+        </Isolated>
+      )}
+    </>
+  );
+}
+
+export function TopBar() {
+  const isPhone = useIsPhone();
+  const isAgent = useCan("conversations:handle");
+  const canSearch = destinationsFor(useSession().permissions).some(({ id }) => id === "search");
+  const workspace = useDirectory().data?.workspace;
+  return (
+    <header className={styles.topBar}>
+      <div className={styles.brand}>
+        <span className={styles.logo}>
+          <Logo size={26} />
+        </span>
+        <span className="truncate">{workspace}</span>
+        <Isolated>
+          <DemoPanel />
+        </Isolated>
+      </div>
+      {!isPhone && (
+        <div className={styles.search}>
+          {canSearch && (
+            <Isolated>
+              <SearchBox />
+            </Isolated>
+          )}
+        </div>
+      )}
+      <div className={styles.tools}>
+        {isAgent && (
+          <>
+            <NewConversation />
+            <Isolated>
+              <NotificationsButton />
+              <StatusMenu />
+            </Isolated>
+          </>
+        )}
+        <UserMenu />
+      </div>
+    </header>
+  );
+}

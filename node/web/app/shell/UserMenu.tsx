@@ -1,0 +1,113 @@
+import { useNavigate } from "@tanstack/react-router";
+import { Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
+import { lazy, useState } from "react";
+import { Button } from "react-aria-components";
+import { errorMessage, signOut, useSession } from "@/data";
+import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
+import { Avatar, Menu, MenuItem, MenuSection, MenuSeparator, MenuTrigger, toast } from "@/ui";
+import styles from "./AppShell.module.css";
+import { useCommands } from "./commands";
+import { Isolated } from "./Isolated";
+import { useInstallPrompt } from "./install";
+import { THEMES, usePreferences } from "./preferences";
+
+const ShortcutsDialog = lazy(async () => ({ default: (await import("./ShortcutsDialog")).ShortcutsDialog }));
+const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon };
+
+function signOutOrReport() {
+  signOut().catch((error) => toast.error(t("shell.signOutFailed"), { description: errorMessage(error) }));
+}
+
+export function UserMenu() {
+  const { name, email } = useSession();
+  const navigate = useNavigate();
+  const currentTheme = usePreferences((state) => state.theme);
+  const { install } = useInstallPrompt();
+  const [showsHelp, setShowsHelp] = useState(false);
+  const group = t("shell.group.general");
+  useCommands([
+    {
+      id: "go.account",
+      label: t("shell.goTo", { page: t("shell.account") }),
+      group: t("shell.group.navigation"),
+      icon: UserRound,
+      shortcut: "g a",
+      run: () => navigate({ to: "/account" }),
+    },
+    { id: "help", label: t("shell.shortcuts"), group, icon: Keyboard, shortcut: "?", run: () => setShowsHelp(true) },
+    ...THEMES.filter((theme) => theme !== currentTheme).map((theme) => ({
+      id: `theme.${theme}`,
+      label: t("shell.setTheme", { theme: t(`shell.theme.${theme}`) }),
+      group,
+      icon: THEME_ICONS[theme],
+      run: () => usePreferences.setState({ theme }),
+    })),
+    { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: signOutOrReport },
+  ]);
+
+  return (
+    <>
+      <MenuTrigger>
+        <Button aria-label={t("shell.userMenu", { name })} className={styles.user}>
+          <Avatar name={name} />
+        </Button>
+        <Menu
+          placement="bottom end"
+          header={
+            <div className={styles.identity}>
+              <strong className="truncate">{name}</strong>
+              <span className="truncate">{email}</span>
+            </div>
+          }
+        >
+          <MenuItem icon={UserRound} href="/account">
+            {t("shell.account")}
+          </MenuItem>
+          <MenuItem icon={Keyboard} shortcut="?" onAction={() => setShowsHelp(true)}>
+            {t("shell.shortcuts")}
+          </MenuItem>
+          {install && (
+            <MenuItem icon={Download} onAction={install}>
+              {t("shell.install")}
+            </MenuItem>
+          )}
+          <MenuSeparator />
+          <MenuSection title={t("shell.theme")} selectionMode="single" selectedKeys={[currentTheme]}>
+            {THEMES.map((theme) => (
+              <MenuItem
+                key={theme}
+                id={theme}
+                icon={THEME_ICONS[theme]}
+                onAction={() => usePreferences.setState({ theme })}
+              >
+                {t(`shell.theme.${theme}`)}
+              </MenuItem>
+            ))}
+          </MenuSection>
+          <MenuSection title={t("shell.language")} selectionMode="single" selectedKeys={[language]}>
+            {(Object.keys(LANGUAGES) as Language[]).map((code) => (
+              <MenuItem
+                key={code}
+                id={code}
+                lang={code}
+                icon={Languages}
+                onAction={() => code !== language && setLanguage(code)}
+              >
+                {LANGUAGES[code]}
+              </MenuItem>
+            ))}
+          </MenuSection>
+          <MenuSeparator />
+          <MenuItem icon={LogOut} onAction={signOutOrReport}>
+            {t("shell.signOut")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      {showsHelp && (
+        <Isolated onError={() => setShowsHelp(false)}>
+          <ShortcutsDialog onOpenChange={setShowsHelp} />
+        </Isolated>
+      )}
+    </>
+  );
+}

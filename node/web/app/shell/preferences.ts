@@ -1,0 +1,26 @@
+import { create } from "zustand";
+import { persist } from "zustand/middleware";
+
+export const THEMES = ["system", "light", "dark"] as const;
+
+interface Preferences {
+  theme: (typeof THEMES)[number];
+  /** Whether shortcuts without a modifier work. Speech input can trigger them by accident (WCAG 2.1.4). */
+  singleKeyShortcuts: boolean;
+}
+
+/** `public/theme.js` reads the theme from this key. */
+const STORAGE_KEY = "kaiwa:appearance";
+
+/** The settings of this browser. Change them with `usePreferences.setState`. */
+export const usePreferences = create<Preferences>()(
+  persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true }), { name: STORAGE_KEY }),
+);
+
+/** Applies changes to the preferences, including those made in other tabs. */
+export function watchPreferences(): void {
+  usePreferences.subscribe(({ theme }) => dispatchEvent(new CustomEvent("kaiwa:theme", { detail: theme })));
+  addEventListener("storage", (event) => {
+    if (event.key === STORAGE_KEY) void usePreferences.persist.rehydrate();
+  });
+}

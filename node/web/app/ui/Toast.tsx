@@ -1,0 +1,74 @@
+import { CircleAlert, CircleCheck, X } from "lucide-react";
+import * as Aria from "react-aria-components";
+import { t } from "@/i18n";
+import { Button } from "./Button";
+import styles from "./Feedback.module.css";
+
+interface ToastOptions {
+  description?: string;
+  /** Adds an Undo button. */
+  undo?: () => unknown;
+  action?: { label: string; run: () => unknown };
+}
+
+interface Message extends Omit<ToastOptions, "undo"> {
+  text: string;
+  tone: "neutral" | "success" | "danger";
+}
+
+const MAX_VISIBLE = 3;
+const queue = new Aria.UNSTABLE_ToastQueue<Message>();
+
+function show(tone: Message["tone"], text: string, { undo, action, description }: ToastOptions = {}): void {
+  const button = undo ? { label: t("common.undo"), run: undo } : action;
+  // Old toasts are closed rather than held back, or a stale Undo would reappear later.
+  for (const [index, { key, content }] of [...queue.visibleToasts].entries()) {
+    const isRepeat = content.text === text && content.description === description;
+    if (isRepeat || index >= MAX_VISIBLE - 1) queue.close(key);
+  }
+  queue.add({ tone, text, description, action: button }, { timeout: button || tone === "danger" ? 10_000 : 5000 });
+}
+
+/** Shows a message for 5 seconds, or 10 if it is an error or has a button. Hover and focus pause the timer. */
+export function toast(text: string, options?: ToastOptions): void {
+  show("neutral", text, options);
+}
+toast.success = (text: string, options?: ToastOptions) => show("success", text, options);
+toast.error = (text: string, options?: ToastOptions) => show("danger", text, options);
+
+/** The region that toasts appear in. Keyboard users reach it with F6. */
+export function Toaster() {
+  return (
+    <Aria.UNSTABLE_ToastRegion queue={queue} className={styles.toasts}>
+      {({ toast: item }) => {
+        const { tone, text, description, action } = item.content;
+        return (
+          <Aria.UNSTABLE_Toast toast={item} className={styles.toast} data-tone={tone}>
+            {tone === "success" && <CircleCheck />}
+            {tone === "danger" && <CircleAlert />}
+            <Aria.UNSTABLE_ToastContent className={styles.toastText}>
+              <Aria.Text slot="title">{text}</Aria.Text>
+              {description && (
+                <Aria.Text slot="description" className={styles.description}>
+                  {description}
+                </Aria.Text>
+              )}
+            </Aria.UNSTABLE_ToastContent>
+            {action && (
+              <Button
+                size="sm"
+                onPress={() => {
+                  queue.close(item.key);
+                  action.run();
+                }}
+              >
+                {action.label}
+              </Button>
+            )}
+            <Button slot="close" size="sm" variant="ghost" icon={X} aria-label={t("ui.dismiss")} />
+          </Aria.UNSTABLE_Toast>
+        );
+      }}
+    </Aria.UNSTABLE_ToastRegion>
+  );
+}

@@ -1,0 +1,173 @@
+// The language model is a stub with fixed responses. `chaos-tests/counterparts/model.py` tests a real one.
+
+import { readFileSync } from "node:fs";
+import { checkScreen, expect, REPOSITORY, type Schemas, test } from "./support";
+import { CustomerChat, checkPage, expectText, shopPage } from "./support/chat";
+import { ConsolePage } from "./support/console";
+import { agentInbox } from "./support/inbox";
+
+const QUESTION = "Google Playで課金した分の返金はいつですか";
+const SUGGESTION = "5営業日以内に返金いたします。";
+const TRANSLATIONS: Record<string, string> = {
+  [QUESTION]: "When is my Google Play refund due?",
+  "On Friday.": "金曜日です。",
+  Parking: "駐車場",
+  "Parking is free.": "駐車場は無料です。",
+};
+
+function complete(task: string, text: string): string {
+  if (task.startsWith("Classify")) {
+    const sentiment = text.includes("ひどい") ? "angry" : "neutral";
+    return JSON.stringify({ intent: "billing", sentiment, "may leave": "yes", press: "no" });
+  }
+  if (task.startsWith("Translate")) return TRANSLATIONS[text] ?? text;
+  if (task.startsWith("Summarize"))
+    return text.includes("金曜日") ? "Refund promised for Friday." : "Asks about a refund.";
+  return text.includes("5営業日") ? SUGGESTION : "?";
+}
+
+const sample = (name: string) => readFileSync(`${REPOSITORY}/ops/bots/${name}.toml`, "utf8");
+
+test.use({
+  nodes: 3,
+  tenantFile: `
+    queue = [{ name = "front", handoff_queue = "people" }, { name = "people" }, { name = "unstaffed" }]
+    agent = [
+      { name = "robo", queues = ["front"], attributes = { bot = true } },
+      { name = "Mia Berg", queues = ["people"] },
+      { name = "Sue Okafor", role = "supervisor" },
+    ]
+    rule = [{ name = "labels", when = "trusted.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
+    fallback = { queues = ["unstaffed"] }
+    bot = [{ name = "robo", flow = "answers", handoff_queue = "people" }]
+    widget = [{ name = "shop", origins = ["*"], articles = true }]
+    tag = [{ name = "may leave" }, { name = "press" }]
+    ${sample("articles")}
+    ${sample("answers")}`,
+});
+
+test("a question goes through an article, a flow, a handoff and a summary", async ({
+  cluster,
+  workspace,
+  mia,
+  sue,
+  page,
+  newPage,
+  open,
+  serve,
+}) => {
+  test.slow();
+  const model = await serve((_, body) => {
+    const [task, text] = JSON.parse(body).messages;
+    return { json: { choices: [{ message: { content: complete(task.content, text.content) } }] } };
+  });
+  await workspace.load(`
+    llm_provider = [{ name = "stub", url = "${model}/v1", model = "stand-in" }]
+    [[assistant]]
+    name = "assistant"
+    llm_provider = "stub"
+    detect_language = true
+    intents = { billing = "payments and refunds" }
+    classification_timeout = "20s"
+    negative_sentiment_priority = 8
+    suggestions = true
+    summaries = true
+    tags = ["may leave", "press"]
+    translation = true`);
+  const conversation = async () => (await sue.get<Schemas["ConversationPage"]>("/v1/conversations")).conversations[0];
+  const from = (await workspace.leader()).url;
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace, { lang: "ja", from })));
+
+  await test.step("the suggested article does not help, so the flow starts", async () => {
+    await chat.launcher.click();
+    await chat.firstMessage.fill(QUESTION);
+    await page.locator("#articles summary", { hasText: "返金の時期" }).click();
+    await chat.shows("5営業日以内");
+    await checkPage(page, "bots-article");
+    await page.getByRole("button", { name: "いいえ" }).click();
+    await chat.startButton.click();
+    await chat.shows("メールアドレスを教えてください");
+  });
+
+  const author = new ConsolePage(await newPage());
+  const visit = (query: string) =>
+    author.page.goto(`${cluster.running.adminUrl}/admin?tenant=${workspace.id}&${query}#token=${cluster.adminKey}`);
+
+  await test.step("an author reviews the feedback, and writes and translates an article", async () => {
+    await visit("page=article");
+    await author.shows(QUESTION, "#unanswered");
+    await visit("page=article&id=refunds");
+    await author.shows("1", "[data-metric=did_not_help]");
+    await visit("page=article&id=");
+    await author.field("name").fill("parking");
+    await author.field("/title/0/value").fill("Parking");
+    await author.field("/text/0/value").fill("Parking is free.");
+    await author.click("main button", "Translate");
+    await expect(author.field("/text/1/value")).toHaveValue("駐車場は無料です。");
+    await author.save();
+    await expect(author.field("name")).not.toBeEditable();
+    await author.page.locator("#question").fill("駐車できますか");
+    await author.page.keyboard.press("Enter");
+    await author.shows("駐車場", "#found");
+    await checkPage(author.page, "bots-author");
+  });
+
+  await test.step("the author tests an edited flow before saving it", async () => {
+    await visit("page=flow&id=answers");
+    await author.field("/steps/3/say/0/value").fill("Ciao!");
+    await author.page.locator("#trial input[type=text]").first().fill("where can I park");
+    await author.page.keyboard.press("Enter");
+    await author.shows("Parking is free.", "#trial");
+    await author.click("#trial button", "Yes");
+    await author.shows(/Ciao!.*The conversation is closed\./s, "#trial");
+    await checkPage(author.page, "bots-flow");
+    await author.save();
+    await author.shows("Versions");
+  });
+
+  await test.step("the flow continues after the leader is killed, and anger raises the priority", async () => {
+    await (await workspace.leader()).kill();
+    await chat.send("ひどい");
+    await chat.shows("メールアドレスの形式");
+    await expect.poll(conversation, { timeout: 30_000 }).toMatchObject({ priority: 8 });
+    await chat.send("ａｎｎ＠ｅｘａｍｐｌｅ．ｊｐです");
+    await chat.shows("担当者に引き継ぎます");
+  });
+
+  const agent = agentInbox(await open(mia));
+  const showOriginal = (text: string) =>
+    agent.log.getByRole("article").filter({ hasText: text }).getByText("Show original").click();
+
+  await test.step("the agent gets a summary, the bot's findings and a translation", async () => {
+    await agent.goOnline();
+    await agent.accept();
+    for (const text of ["Asks about a refund.", "ann@example.jp", "detected by stand-in", "返金の時期"])
+      await expect(agent.panel).toContainText(text);
+    await showOriginal("When is my Google Play refund due?");
+    await expectText(agent.log, QUESTION);
+  });
+
+  await test.step("the agent sends a suggested reply and a translated one", async () => {
+    await agent.button("Suggest a reply").click();
+    await expect(agent.editor()).toHaveText(SUGGESTION);
+    await checkScreen(agent.page, "bots-inbox");
+    await agent.button("Send").click();
+    await expect(agent.editor()).toHaveText("");
+    await agent.editor().fill("On Friday.");
+    await agent.button("Translate for the customer").click();
+    await expect(agent.editor()).toHaveText("金曜日です。");
+    await agent.button("Send").click();
+    await chat.shows("金曜日です。");
+    await expect(agent.log.getByRole("article").last()).toContainText(/金曜日です。.*Read/);
+    await showOriginal("金曜日です。");
+    await expectText(agent.log, "On Friday.");
+    await expect(chat.transcript.locator(".entry:not(.mine, .event)"), "three from the bot, two from Mia").toHaveCount(
+      5,
+    );
+  });
+
+  await agent.button("End chat").click();
+  await agent.submit("End chat");
+  const summarized = { tags: ["may leave"], attributes: { "staff.model_summary": "Refund promised for Friday." } };
+  await expect.poll(conversation, { timeout: 30_000 }).toMatchObject(summarized);
+});

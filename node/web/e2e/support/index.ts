@@ -1,0 +1,12 @@
+export { expect, type Locator, type Page } from "@playwright/test";
+export { Api, ApiError, type Schemas } from "./api";
+export type { Cluster } from "./cluster";
+export { test, watchErrors } from "./fixtures";
+export { freePort } from "./network";
+export type { KaiwaNode } from "./node";
+export { Person, Staff } from "./people";
+export { CHROMIUM, FIREFOX, HEADLESS_SHELL, KAIWA, REPOSITORY } from "./programs";
+export { checkScreen, DESKTOP, PHONE } from "./screen";
+export { importHistory, seedInbox } from "./seed";
+export { waitFor } from "./wait";
+export type { Started, Workspace } from "./workspace";

@@ -1,0 +1,67 @@
+import { expect, type Schemas, test, waitFor } from "../support";
+import { NOON_ZONE } from "../support/time";
+
+const CUSTOMERS = ["ann", "bob", "cleo", "dora", "eve", "finn", "gus", "hal"];
+
+// The campaign text has no placeholder for the link, and the redaction rule matches the link's token.
+test.use({
+  nodes: 3,
+  tenantExtra: `
+    queue = [{ name = "Support", auto_accept = true }]
+    agent = [{ name = "Mia Berg", channels = { web_chat = { concurrent_max = 9 }, sms = { concurrent_max = 1 } } }]
+    redaction_rule = [{ name = "keys", pattern = '[A-Za-z0-9_-]{32,}' }]
+    survey = [{ name = "after", questions = [{ name = "why" }] }]
+    [[campaign]]
+    name = "feedback"
+    account = "sms"
+    text = "How was it, {{ name }}?"
+    time_zone = "${NOON_ZONE}"
+    queue = "Support"
+    per_minute_max = 200`,
+});
+
+test("each customer receives a delayed survey exactly once across a failover", async ({
+  cluster,
+  workspace,
+  mia,
+  sue,
+  page,
+  open,
+}) => {
+  const leader = await workspace.leader();
+  const survivor = cluster.node(leader.id === 1 ? 2 : 1);
+  // The campaign sends only while an agent is available, which takes an open connection after a failover.
+  await mia.goOnline();
+  await open(mia, "/inbox/mine", { node: survivor });
+  const startChat = async (name: string, index: number) => {
+    const chat = await workspace.chat(name, "Hello");
+    await sue.patch(`/v1/contacts/${name}`, { add_addresses: [{ channel: "sms", address: `+8190000${index}` }] });
+    await expect.poll(() => sue.conversation(chat.id)).toMatchObject({ phase: "assigned" });
+    return chat;
+  };
+
+  // This chat ends before the survey becomes a delayed one, so it must not get an invitation.
+  const early = await startChat("zoe", 9);
+  await early.person.close(early.id);
+  await workspace.load(
+    `survey = [{ name = "after", delayed = { after = "1s", campaign = "feedback", base_url = "${survivor.url}" } }]`,
+  );
+  for (const { person, id } of await Promise.all(CUSTOMERS.map(startChat))) await person.close(id);
+
+  const { text } = await waitFor("the first invitation", () => workspace.sentMessages[0]);
+  await leader.kill();
+  const invited = async () => {
+    const { conversations } = await sue.get<Schemas["ConversationPage"]>("/v1/conversations?channel=sms");
+    return conversations.map(({ customer }) => customer).sort();
+  };
+  await expect.poll(invited, { timeout: 30_000 }).toContain(CUSTOMERS.at(-1));
+  expect(await invited()).toEqual(CUSTOMERS);
+
+  expect(text).toMatch(/^How was it, [a-z]+\?\n\S+$/);
+  await page.goto(text.slice(text.indexOf("http")));
+  await page.getByRole("textbox").fill(`My key is ${"k".repeat(40)}`);
+  await page.getByRole("button").click();
+  await expect(page.getByText("Thank you")).toBeVisible();
+  const feedback = await sue.get(`/v1/reports/feedback?from_ms=${Date.now() - 3_600_000}&until_ms=${Date.now()}`);
+  expect(feedback).toMatchObject({ comments: [{ comments: { why: "My key is ***" } }] });
+});

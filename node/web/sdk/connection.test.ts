@@ -1,0 +1,237 @@
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { ApiError, Connection, NodePool, type TokenSource } from "./index";
+
+type Frame = Record<string, unknown>;
+
+/** The server's end of a WebSocket. */
+class FakeSocket {
+  static all: FakeSocket[] = [];
+  frames: Frame[] = [];
+  onopen?: () => void;
+  onclose?: () => void;
+  onmessage?: (event: { data: string }) => void;
+
+  constructor(readonly url: string) {
+    FakeSocket.all.push(this);
+  }
+  send = (text: string) => this.frames.push(JSON.parse(text));
+  close = vi.fn();
+  push = (frame: Frame) => this.onmessage?.({ data: JSON.stringify(frame) });
+  sent = (type: string) => this.frames.filter((frame) => frame.type === type);
+}
+
+const locks = new Set<string>();
+const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+const newest = () => FakeSocket.all.at(-1) as FakeSocket;
+const message = (text: string, conversation = "c") => ({ type: "message", conversation, body: { text } }) as const;
+const entry = (seq: number, content: Frame = { kind: "note", body: { text: "secret" } }) => ({
+  type: "entry",
+  conversation: "c",
+  seq,
+  prev: seq - 1,
+  content,
+});
+
+function welcome() {
+  newest().onopen?.();
+  newest().push({ type: "welcome", at_ms: Date.now(), ping_ms: 4000, nodes: ["http://a", "ws://b/v1/ws", "c"] });
+  return newest();
+}
+
+async function start(tokens: TokenSource = { token: "t" }) {
+  const connection = new Connection({ nodes: new NodePool("http://a"), tokens, storageKey: "test" });
+  await connection.start();
+  return connection;
+}
+
+const connect = async () => [await start(), welcome()] as const;
+
+async function failOver() {
+  newest().onclose?.();
+  await pass(100);
+  return welcome();
+}
+
+beforeEach(() => {
+  FakeSocket.all = [];
+  locks.clear();
+  const stored = new Map<string, string>();
+  const page = new EventTarget();
+  const request = async (name: string, _options: unknown, hold: () => Promise<void>) => {
+    if (locks.has(name)) throw new Error("timed out");
+    locks.add(name);
+    await hold();
+    locks.delete(name);
+  };
+  vi.useFakeTimers();
+  vi.stubGlobal("WebSocket", FakeSocket);
+  vi.stubGlobal("navigator", { locks: { request } });
+  vi.stubGlobal("document", new EventTarget());
+  vi.stubGlobal("addEventListener", page.addEventListener.bind(page));
+  vi.stubGlobal("dispatchEvent", page.dispatchEvent.bind(page));
+  vi.stubGlobal("sessionStorage", {
+    getItem: stored.get.bind(stored),
+    setItem: stored.set.bind(stored),
+    removeItem: stored.delete.bind(stored),
+  });
+});
+
+afterEach(() => {
+  vi.useRealTimers();
+  vi.unstubAllGlobals();
+});
+
+test("resends an unanswered command to the next node under the same key", async () => {
+  const [connection, first] = await connect();
+  const result = connection.command(message("hi"));
+  const second = await failOver();
+  expect(second.url).toBe("ws://b/v1/ws");
+  expect(second.frames).toEqual(first.frames);
+  second.push({ type: "ack", id: 1, seq: 7 });
+  expect(await result).toMatchObject({ seq: 7 });
+  expect((await failOver()).sent("message")).toEqual([]);
+});
+
+test("keeps a conversation's order through retries without blocking other conversations", async () => {
+  const [connection, socket] = await connect();
+  const refused = connection.command(message("1"));
+  void connection.command(message("2"));
+  void connection.command(message("other", "d"));
+  socket.push({ type: "error", id: 1, code: "no_leader", retry_after_ms: 200 });
+  await pass(200);
+  socket.push({ type: "error", id: 1, code: "stale_epoch" });
+  await expect(refused).rejects.toMatchObject({ code: "stale_epoch" });
+  expect(socket.sent("message")).toMatchObject([message("1"), message("other", "d"), message("1"), message("2")]);
+});
+
+test("stays within the results that the cluster retains", async () => {
+  const [connection, socket] = await connect();
+  for (let id = 1; id <= 60; id++) void connection.command(message("hi", `c${id}`));
+  for (let id = 2; id <= 48; id++) socket.push({ type: "ack", id });
+  expect(socket.sent("message")).toHaveLength(48);
+  socket.push({ type: "ack", id: 1 });
+  expect(socket.sent("message")).toHaveLength(60);
+});
+
+test("a reloaded page continues the previous page's commands", async () => {
+  const [connection, before] = await connect();
+  void connection.command(message("1"));
+  void connection.command(message("2"));
+  dispatchEvent(new Event("pagehide"));
+  await pass(0);
+  const [, after] = await connect();
+  expect(after.frames).toEqual(before.frames);
+  after.push({ type: "ack", id: 1 });
+  expect(after.frames.at(-1)).toMatchObject({ ...message("2"), number: 2 });
+});
+
+test("a duplicated tab takes neither the instance nor the commands", async () => {
+  const [connection, original] = await connect();
+  void connection.command(message("1"));
+  const [, duplicate] = await connect();
+  expect(duplicate.frames[0]?.instance).not.toBe(original.frames[0]?.instance);
+  expect(duplicate.sent("message")).toEqual([]);
+});
+
+test("a cached page cannot reclaim an instance that another page has used", async () => {
+  const [cached] = await connect();
+  cached.outbox.release();
+  await pass(0);
+  expect(await cached.outbox.reclaim()).toBe(true);
+  cached.outbox.release();
+  await pass(0);
+  const [next] = await connect();
+  void next.command(message("1"));
+  next.outbox.release();
+  await pass(0);
+  expect(await cached.outbox.reclaim()).toBe(false);
+});
+
+test("rejects a command that cannot fit in a frame", async () => {
+  const [connection, socket] = await connect();
+  await expect(connection.command(message("あ".repeat(400_000)))).rejects.toMatchObject({ code: "too_large" });
+  expect(socket.sent("message")).toEqual([]);
+});
+
+test("drops duplicate entries, repairs a gap once, and resumes from its cursor", async () => {
+  const [connection, socket] = await connect();
+  for (const seq of [1, 1, 3, 4, 2, 3]) socket.push(entry(seq));
+  expect(socket.sent("follow")).toMatchObject([{ cursor: 1 }]);
+  expect(connection.transcripts.get("c").entries.map(({ seq }) => seq)).toEqual([1, 2, 3]);
+  expect((await failOver()).frames[0]).toMatchObject({ resume: { conversations: { c: 3 } } });
+});
+
+test("keeps no copy of redacted text", async () => {
+  const [connection, socket] = await connect();
+  socket.push(entry(1));
+  socket.push(entry(2, { kind: "redacted", of: 1, replacement: { text: "still secret" } }));
+  socket.push(entry(3, { kind: "redacted", of: 1, replacement: { text: "***" } }));
+  expect(JSON.stringify(connection.transcripts.get("c"))).not.toContain("secret");
+});
+
+test("evicts old transcripts, but not those that are assigned or in use", async () => {
+  const [{ transcripts }, socket] = await connect();
+  socket.push({ type: "assigned", agent_seq: 1, conversation: "mine" });
+  transcripts.follow("mine")();
+  transcripts.follow("open");
+  for (let index = 0; index < 300; index++) transcripts.follow(`c${index}`)();
+  expect(Object.keys(transcripts.cursors())).toHaveLength(22);
+  expect(transcripts.cursors()).toMatchObject({ mine: 0, open: 0, c299: 0 });
+  expect(socket.sent("unfollow")).toHaveLength(280);
+});
+
+test("emits each notification once, and snapshots whole", async () => {
+  const [connection, socket] = await connect();
+  const seen: unknown[] = [];
+  connection.frames.subscribe((frame) => seen.push(frame));
+  for (const agent_seq of [1, 1]) socket.push({ type: "mentioned", agent_seq });
+  socket.push({ type: "snapshot_part", conversations: [{ number: 1 }] });
+  socket.push({ type: "snapshot", agent_seq: 1, conversations: [{ number: 2 }] });
+  expect(seen).toMatchObject([{ type: "mentioned" }, { conversations: [{ number: 1 }, { number: 2 }] }]);
+});
+
+test("leaves a node only after an unanswered ping", async () => {
+  const [connection, socket] = await connect();
+  vi.setSystemTime(Date.now() + 3_600_000);
+  await pass(500);
+  expect(socket.sent("ping")).toHaveLength(1);
+  socket.push({ type: "pong" });
+  await pass(9000);
+  expect(connection.status).toBe("connected");
+  await pass(2500);
+  expect(newest().url).toBe("ws://b/v1/ws");
+});
+
+test("moves to the node that a draining node names", async () => {
+  const [, socket] = await connect();
+  socket.push({ type: "drain", url: "http://d", after_ms: 1000 });
+  await pass(900);
+  expect(socket.close).not.toHaveBeenCalled();
+  await pass(200);
+  expect(newest().url).toBe("ws://d/v1/ws");
+});
+
+test("a frozen page stays disconnected until it resumes", async () => {
+  const [, socket] = await connect();
+  document.dispatchEvent(new Event("freeze"));
+  await pass(60_000);
+  expect(socket.close).toHaveBeenCalled();
+  expect(FakeSocket.all).toHaveLength(1);
+  document.dispatchEvent(new Event("resume"));
+  expect(FakeSocket.all).toHaveLength(2);
+});
+
+test("survives an outage during token renewal, but closes on a refusal", async () => {
+  const renew = vi
+    .fn()
+    .mockRejectedValueOnce(new ApiError({ code: "network" }))
+    .mockRejectedValue(new ApiError({ code: "session_expired", status: 401 }));
+  const connection = await start({ token: "old", renew });
+  const result = connection.command(message("hi"));
+  newest().push({ type: "error", code: "token_expired" });
+  await pass(200);
+  expect(FakeSocket.all).toHaveLength(2);
+  newest().push({ type: "error", code: "token_expired" });
+  await expect(result).rejects.toMatchObject({ code: "session_expired" });
+  expect(connection.status).toBe("closed");
+});

@@ -1,0 +1,94 @@
+import { afterEach, expect, test, vi } from "vitest";
+import { HttpClient, NodePool, StaffSession, type TokenSource, unwrap, upload } from "./index";
+import type { PlainRequest } from "./relay";
+
+const DOWN = undefined;
+const POST = { method: "POST", body: "{}" };
+const ok = (body: object = {}, headers = {}) => Response.json(body, { headers });
+const problem = (status: number, code: string) => Response.json({ code }, { status });
+
+/** Creates a client of two nodes that gets the given responses in order. After them, all nodes are down. */
+function setup(responses: (Response | undefined)[], tokens: TokenSource = { token: "t" }) {
+  const requests: (PlainRequest & { url: string })[] = [];
+  vi.stubGlobal("fetch", async (url: string, request: PlainRequest) => {
+    requests.push({ ...request, url, headers: { ...request.headers } });
+    return responses.shift() ?? Promise.reject(new TypeError("refused"));
+  });
+  const nodes = new NodePool("http://a");
+  nodes.learn(["http://b"]);
+  return { nodes, requests, http: new HttpClient(nodes, tokens) };
+}
+
+afterEach(() => {
+  vi.useRealTimers();
+  vi.unstubAllGlobals();
+});
+
+test("repeats a write on another node with the same key and body", async () => {
+  const { http, requests } = setup([DOWN, problem(504, "outcome_unknown"), ok(), ok()]);
+  await http.fetch("/v1/conversations", POST);
+  await http.fetch("/v1/conversations", POST);
+  const summary = requests.map(({ url, headers, body }) =>
+    [new URL(url).host, headers["idempotency-key"]?.split("-")[1], body?.byteLength].join(),
+  );
+  expect(summary).toEqual(["a,1,2", "b,1,2", "b,1,2", "b,2,2"]);
+});
+
+test.each(["/v1/me/recovery-codes", "/v1/conversations/c/integration/notes", "/v1/conversations/c/files"])(
+  "does not repeat %s",
+  async (path) => {
+    await expect(setup([DOWN, ok()]).http.fetch(path, POST)).rejects.toMatchObject({ code: "network" });
+  },
+);
+
+test("gives up when all nodes stay down", async () => {
+  vi.useFakeTimers();
+  const result = setup([])
+    .http.fetch("/v1/me")
+    .catch((error) => error.code);
+  await vi.advanceTimersByTimeAsync(16_000);
+  expect(await result).toBe("network");
+});
+
+test("renews an expired token once", async () => {
+  const tokens = {
+    token: "old",
+    async renew() {
+      this.token = "new";
+    },
+  };
+  const { http, requests } = setup([problem(401, "token_expired"), problem(401, "token_expired")], tokens);
+  await expect(unwrap(http.api.GET("/v1/me"))).rejects.toMatchObject({ code: "token_expired", status: 401 });
+  expect(requests.map(({ headers }) => headers.authorization)).toEqual(["Bearer old", "Bearer new"]);
+});
+
+test("does not upload a file again when the final response is lost", async () => {
+  const { http, requests } = setup([
+    ok({}, { location: "/v1/files/f" }),
+    DOWN,
+    problem(404, "unknown_file"),
+    ok({}, { "upload-offset": "3" }),
+  ]);
+  expect(await upload(http, "c", new File(["abc"], "a.txt"))).toBe("f");
+  expect(requests.map(({ method }) => method)).toEqual(["POST", "PATCH", "PATCH", "HEAD"]);
+});
+
+test("a session outlasts its home node, and can be ended on another", async () => {
+  const { nodes, requests } = setup([ok({ agent: "mia" }), ok({ token: "t" }), DOWN, DOWN, DOWN, ok()]);
+  const [session, ended] = [new StaffSession(nodes), vi.fn()];
+  session.ended.subscribe(ended);
+  await Promise.all([session.renew(), session.renew()]);
+  await expect(session.renew()).rejects.toMatchObject({ code: "network" });
+  expect(ended).not.toHaveBeenCalled();
+  await session.signOut();
+  expect(requests.at(-1)).toMatchObject({ url: "http://b/v1/logout", headers: { authorization: "Bearer t" } });
+});
+
+test("a session ends when another user's cookie replaces it", async () => {
+  const { nodes } = setup([ok({ agent: "mia" }), ok({ token: "t" }), ok({ agent: "ken" })]);
+  const [session, ended] = [new StaffSession(nodes), vi.fn()];
+  session.ended.subscribe(ended);
+  await session.renew();
+  await expect(session.renew()).rejects.toMatchObject({ code: "user_changed" });
+  expect(ended).toHaveBeenCalledOnce();
+});

@@ -1,0 +1,14 @@
+export { Connection, type ConnectionOptions } from "./connection";
+export { Emitter } from "./emitter";
+export { ApiError } from "./errors";
+export { HttpClient, unwrap } from "./http";
+export { randomId } from "./instance";
+export { NodePool } from "./nodes";
+export type { PendingCommand } from "./outbox";
+export { isSessionRefusal, StaffSession } from "./session";
+export type { ConnectionStatus } from "./socket";
+export { readStored, writeStored } from "./storage";
+export { after, backoff, every, sleep } from "./timers";
+export type { Transcript } from "./transcripts";
+export type * from "./types";
+export { type UploadOptions, upload } from "./upload";

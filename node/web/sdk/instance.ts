@@ -1,0 +1,23 @@
+/** Returns a random integer below 2^53. */
+export function randomId(): number {
+  const [high = 0, low = 0] = crypto.getRandomValues(new Uint32Array(2));
+  return (high & 0x1fffff) * 2 ** 32 + low;
+}
+
+/**
+ * Claims a client instance for this page. Resolves to a function that releases it, or to `undefined` if another page
+ * has it. A duplicated tab inherits `sessionStorage`, and would otherwise reuse the original's idempotency keys.
+ */
+export async function claimInstance(instance: number): Promise<(() => void) | undefined> {
+  const [navigation] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[];
+  const isReload = navigation?.type === "reload";
+  // Web Locks need a secure context.
+  if (!globalThis.navigator?.locks) return isReload ? () => {} : undefined;
+  // The page from before a reload may not have released the lock yet.
+  const signal = AbortSignal.timeout(isReload ? 5000 : 700);
+  return new Promise((resolve) => {
+    navigator.locks
+      .request(`kaiwa:instance:${instance}`, { signal }, () => new Promise<void>((release) => resolve(release)))
+      .catch(() => resolve(undefined));
+  });
+}

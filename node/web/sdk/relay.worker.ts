@@ -1,0 +1,16 @@
+import { exchange, openLink, type PlainRequest } from "./relay";
+
+addEventListener("message", async ({ data, ports: [port] }: MessageEvent<{ url: string; request?: PlainRequest }>) => {
+  if (!port) return;
+  if (data.request) return port.postMessage(await exchange(data.url, data.request).catch(String));
+  const link = openLink(data.url, {
+    open: () => port.postMessage(["open"]),
+    message: (text) => port.postMessage(["message", text]),
+    close: () => port.postMessage(["close"]),
+  });
+  port.onmessage = ({ data: text }) => {
+    if (text !== null) return link.send(text);
+    link.close();
+    port.close();
+  };
+});

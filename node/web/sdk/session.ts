@@ -1,0 +1,122 @@
+import { Emitter } from "./emitter";
+import { ApiError, networkError } from "./errors";
+import { HttpClient } from "./http";
+import type { NodePool } from "./nodes";
+import { every } from "./timers";
+import type { Schemas, TokenSource } from "./types";
+
+/** A token lasts 15 minutes, and only the home node can replace it. Renewing early leaves 14 for an outage. */
+const RENEW_AFTER_MS = 60_000;
+const CHECK_INTERVAL_MS = 5000;
+const TIMEOUT_MS = 10_000;
+const JSON_TYPE = { "content-type": "application/json" };
+
+type User = Schemas["CurrentSession"];
+
+/** The credential of a staff member: the session cookie, or a fixed token that an embedding application signed. */
+export class StaffSession implements TokenSource {
+  token: string | undefined;
+  user: User | undefined;
+  /** Whether the token is fixed. */
+  readonly isEmbedded: boolean;
+  /** Emits the user after each renewal, with their current permissions. */
+  readonly renewed = new Emitter<[User]>();
+  /** Emits when the server refuses a session that was valid, or `user_changed`. An outage never ends a session. */
+  readonly ended = new Emitter<[ApiError]>();
+  readonly #nodes: NodePool;
+  #renewal: Promise<void> | undefined;
+  #renewedAt = 0;
+
+  constructor(nodes: NodePool, embeddedToken?: string) {
+    this.#nodes = nodes;
+    this.token = embeddedToken;
+    this.isEmbedded = embeddedToken !== undefined;
+  }
+
+  /** Loads `user` and a new token. Concurrent calls share one attempt. Rejects with an `ApiError`. */
+  renew(): Promise<void> {
+    this.#renewal ??= this.#load()
+      .catch((error) => {
+        if (this.user && isSessionRefusal(error)) this.ended.emit(error);
+        throw error;
+      })
+      .finally(() => {
+        this.#renewal = undefined;
+      });
+    return this.#renewal;
+  }
+
+  /** The time since the last renewal, in milliseconds. It uses the wall clock, which also runs during sleep. */
+  get age(): number {
+    return Math.abs(Date.now() - this.#renewedAt);
+  }
+
+  /** Renews in the background until the returned function is called. A failed renewal is repeated. */
+  keepFresh(): () => void {
+    return every(CHECK_INTERVAL_MS, () => this.age >= RENEW_AFTER_MS && this.renew().catch(() => {}));
+  }
+
+  /** Ends the session on all nodes. Throws an `ApiError` if it may still be valid. */
+  async signOut(): Promise<void> {
+    try {
+      if (this.isEmbedded) await this.#signOutWithToken();
+      else await this.#signOutWithCookie();
+    } catch (error) {
+      const code = error instanceof ApiError ? error.code : "";
+      // An embedder's token usually belongs to no session, so forgetting it is all that can be done.
+      if (!this.isEmbedded && !["session_expired", "unauthenticated"].includes(code)) throw error;
+    }
+    this.token = undefined;
+  }
+
+  async #signOutWithCookie(): Promise<void> {
+    try {
+      // The CSRF token has changed if the user signed in again in another tab.
+      await this.#withCookie("/v1/logout", await (await this.#withCookie("/v1/session")).json());
+    } catch (error) {
+      if (!(error instanceof ApiError && error.isTemporary)) throw error;
+      await this.#signOutWithToken();
+    }
+  }
+
+  #signOutWithToken(): Promise<Response> {
+    return this.#withToken("/v1/logout", { method: "POST", headers: JSON_TYPE, body: "{}" });
+  }
+
+  async #load(): Promise<void> {
+    const response = await (this.isEmbedded ? this.#withToken("/v1/session") : this.#withCookie("/v1/session"));
+    const user: User = await response.json();
+    if (this.user && (this.user.tenant !== user.tenant || this.user.agent !== user.agent)) {
+      throw new ApiError({ code: "user_changed", status: 401, detail: "someone else has signed in in another tab" });
+    }
+    if (!this.isEmbedded) {
+      const issued: Schemas["SessionToken"] = await (await this.#withCookie("/v1/session/token", user)).json();
+      this.token = issued.token;
+    }
+    this.user = user;
+    this.#renewedAt = Date.now();
+    this.renewed.emit(user);
+  }
+
+  #withToken(path: string, init?: RequestInit): Promise<Response> {
+    return new HttpClient(this.#nodes, { token: this.token }).fetch(path, init);
+  }
+
+  /** Sends a GET to the home node, or an empty POST on behalf of `user`. */
+  async #withCookie(path: string, user?: User): Promise<Response> {
+    const headers = { ...JSON_TYPE, "x-csrf-token": user?.csrf_token ?? "" };
+    const request = user
+      ? { method: "POST", headers, body: new TextEncoder().encode("{}").buffer }
+      : { method: "GET", headers: {} };
+    const response = await this.#nodes
+      .fetch(this.#nodes.home, path, request, AbortSignal.timeout(TIMEOUT_MS))
+      .catch((error) => Promise.reject(networkError(error)));
+    if (!response.ok) throw await ApiError.from(response);
+    return response;
+  }
+}
+
+/** Returns whether an error from `StaffSession.renew` means that the user must sign in. */
+export function isSessionRefusal(error: unknown): error is ApiError {
+  return error instanceof ApiError && [401, 403].includes(error.status ?? 0) && error.code !== "csrf_token_invalid";
+}

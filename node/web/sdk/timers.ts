@@ -1,0 +1,53 @@
+// Browsers throttle the timers of a hidden tab to one per minute, but not those of its workers.
+
+const callbacks = new Map<number, () => void>();
+let lastId = 0;
+let worker: Worker | null | undefined;
+
+function fire(id: number): void {
+  const callback = callbacks.get(id);
+  callbacks.delete(id);
+  callback?.();
+}
+
+function startWorker(): Worker | null {
+  try {
+    const started = new Worker(new URL("./timers.worker.ts", import.meta.url));
+    started.onmessage = ({ data }) => fire(data);
+    return started;
+  } catch {
+    return null; // For example on another origin's page. The page's own timers still work.
+  }
+}
+
+/** Calls `callback` once after `ms`, also in a hidden tab. Returns a function that cancels the call. */
+export function after(ms: number, callback: () => void): () => void {
+  if (worker === undefined) worker = startWorker();
+  const id = ++lastId;
+  callbacks.set(id, callback);
+  worker?.postMessage({ id, ms });
+  const timer = setTimeout(fire, ms, id);
+  return () => {
+    callbacks.delete(id);
+    clearTimeout(timer);
+  };
+}
+
+/** Calls `callback` every `ms`, also in a hidden tab. Returns a function that stops the calls. */
+export function every(ms: number, callback: () => void): () => void {
+  let cancel = after(ms, function tick() {
+    cancel = after(ms, tick);
+    callback();
+  });
+  return () => cancel();
+}
+
+/** Resolves after `ms`, also in a hidden tab. */
+export function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => after(ms, resolve));
+}
+
+/** Returns the delay in milliseconds before retry number `attempt`: exponential backoff with full jitter, up to 3 s. */
+export function backoff(attempt: number): number {
+  return Math.random() * Math.min(3000, 50 * 2 ** attempt);
+}

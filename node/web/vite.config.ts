@@ -1,0 +1,43 @@
+import react from "@vitejs/plugin-react";
+import { defineConfig } from "vite";
+import { listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
+
+/** The node that the development server forwards API requests to. */
+const node = process.env.KAIWA_URL ?? "http://127.0.0.1:7400";
+
+export default defineConfig({
+  root: "app",
+  plugins: [react(), omitUnusedLocales(), listChunks()],
+  resolve: { tsconfigPaths: true },
+  // The server replaces the placeholder in each response.
+  html: { cspNonce: "__CSP_NONCE__" },
+  build: {
+    outDir: "../dist",
+    emptyOutDir: true,
+    assetsInlineLimit: 0,
+    reportCompressedSize: false,
+    license: { fileName: "licenses.txt" },
+    rolldownOptions: {
+      // Importing one component from the `@/ui` barrel must not pull in the others.
+      treeshake: { moduleSideEffects: [{ test: /app.ui.\w+\.tsx?$/, sideEffects: false }] },
+      input: { index: "app/index.html", markdown: "widget/markdown.ts" },
+      // The widget is not bundled, so it needs a stable URL and stable export names.
+      preserveEntrySignatures: "allow-extension",
+      output: {
+        entryFileNames: ({ name }) => (name === "index" ? "assets/[name]-[hash].js" : "[name].js"),
+        codeSplitting: {
+          groups: [
+            // The widget shares the Markdown parser, and must not load the application with it.
+            { name: "marked", test: /node_modules.marked/, priority: 1 },
+            // One chunk compresses better than the dozens that lazy routes would split the first load into.
+            { name: "shell", tags: ["$initial"], test: (id) => !/(widget.\w+\.ts|index\.html|main\.tsx)$/.test(id) },
+          ],
+        },
+      },
+    },
+  },
+  server: {
+    host: "127.0.0.1",
+    proxy: { "^/(v1/|web/|console|admin|openapi.json)": { target: node, ws: true } },
+  },
+});

@@ -1,0 +1,56 @@
+// Renders formatted messages in the chat widget, which loads this module when the first one arrives.
+
+import { Lexer, type MarkedToken, type Token } from "marked";
+
+const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"', "#39": "'", nbsp: "\u00a0" };
+
+function element<Name extends keyof HTMLElementTagNameMap>(name: Name, content: string | Token[]) {
+  const created = document.createElement(name);
+  created.append(...(typeof content === "string" ? [content] : content.map(toNode)));
+  return created;
+}
+
+function toNode(generic: Token): Node | string {
+  const token = generic as MarkedToken;
+  switch (token.type) {
+    case "paragraph":
+    case "heading":
+      return element("p", token.tokens);
+    case "strong":
+    case "em":
+    case "del":
+    case "blockquote":
+      return element(token.type, token.tokens);
+    case "list":
+      if (!token.ordered) return element("ul", token.items);
+      return Object.assign(element("ol", token.items), { start: token.start });
+    case "list_item":
+      return element("li", token.tokens);
+    case "code":
+    case "codespan":
+      return element("code", token.text);
+    case "link":
+      if (!/^(https?:\/\/|mailto:|tel:)/i.test(token.href)) return element("span", token.tokens);
+      return Object.assign(element("a", token.tokens), { href: token.href, target: "_blank", rel: "noreferrer" });
+    case "text":
+      if (token.tokens) return element("span", token.tokens);
+      return token.text.replace(/&(amp|lt|gt|quot|#39|nbsp);/g, (entity, name: string) => ENTITIES[name] ?? entity);
+    case "escape":
+      return token.text;
+    case "br":
+      return "\n";
+    case "space":
+      return "";
+    default:
+      return token.raw;
+  }
+}
+
+/** Replaces a text node that holds Markdown with its rendering. HTML and images stay text. */
+export function format(source: Text): void {
+  const rendered = element("div", Lexer.lex(source.data));
+  rendered.querySelectorAll<HTMLElement>("p, ul, ol, blockquote").forEach((block, index) => {
+    block.style.marginBlock = index ? "0.5em 0" : "0";
+  });
+  source.replaceWith(rendered);
+}

@@ -1,0 +1,106 @@
+//! Assigning and unassigning conversations by hand.
+
+use super::{asynchronous, offer, participants, start, status};
+use crate::command::Principal;
+use crate::event::{Event, OfferOutcome, Receipt, UnassignReason};
+use crate::ids::{AgentId, Channel, ConversationId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::{Draft, must_be_connected};
+use crate::state::rows::conversation::{Alarm, Stage};
+use crate::state::validate;
+
+/// Lets the agent take one more conversation on `channel` even if they have no capacity for it.
+pub(crate) fn waive_capacity(d: &mut Draft<'_>, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
+    if d.agent(agent)?.supply(agent).no_capacity_for(channel).is_some() {
+        d.agent_mut(agent)?.over_capacity = true;
+        d.emit(Event::CapacityWaived { agent });
+    }
+    Ok(())
+}
+
+/// Assigns an unassigned conversation regardless of the agent's presence and load. `how` explains the choice.
+pub(crate) fn force(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    // An agent in the conference already holds a slot.
+    if !row.occupants().contains(&agent) {
+        let channel = row.channel.clone();
+        waive_capacity(d, agent, &channel)?;
+    }
+    offer::explain(d, id, agent, how)?;
+    d.next_epoch(id)?;
+    offer::assign(d, id, agent)
+}
+
+/// Assigns an open conversation to `agent`, replacing any offer or assignee. The agent must be connected and have
+/// capacity, unless the conversation can wait for them.
+pub(crate) fn by_hand(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, by: &Principal) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let (stage, channel) = (row.stage, row.channel.clone());
+    let can_wait = row.can_wait() && asynchronous::is_person(d, agent);
+    if !can_wait {
+        must_be_connected(d.agent(agent)?)?;
+    }
+    let stays = participants::is_in_conference(d, id, agent)?;
+    match stage {
+        Stage::Offered { .. } => {
+            let why = "assigned manually".to_owned();
+            offer::end(d, id, OfferOutcome::Withdrawn { why })?;
+        }
+        Stage::Assigned { .. } | Stage::Paused { .. } => {
+            participants::remove_guests(d, id, &UnassignReason::Reassigned, stays.then_some(agent))?;
+            start::lose_owner(d, id, UnassignReason::Reassigned)?;
+            d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
+        }
+        _ => {}
+    }
+    // Check capacity after withdrawing the offer, which may have been to this agent.
+    if can_wait {
+        let held = d.agent(agent)?.load.get(&*channel).copied().map_or(0, usize::from);
+        validate::at_most("number of the agent's conversations", held + 1, limits::ASSIGNED_MAX)?;
+    } else if !stays {
+        offer::must_have_capacity(d.agent(agent)?, agent, &channel)?;
+    }
+    let by = match by {
+        Principal::Agent(by) => offer::name_of(d, *by),
+        Principal::Admin(name) => name.clone(),
+        Principal::Customer(customer) => customer.0.clone(),
+    };
+    force(d, id, agent, format!("assigned manually by {by}"))
+}
+
+/// Returns an assigned conversation to its queue. It is not routed to the same agent for the queue's `reoffer_delay_ms`.
+pub(crate) fn release(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let (Some(agent), Some(queue)) = (row.owner(), row.queue) else {
+        return Ok(());
+    };
+    let exclude_ms = d.queue(queue)?.settings.reoffer_delay_ms;
+    start::unassign(d, id, UnassignReason::Reassigned)?;
+    offer::exclude_agent(d, id, agent, exclude_ms)?;
+    start::requeue(d, id)
+}
+
+/// Returns the asynchronous conversations of an agent who is deleted or disabled to their queues. Snoozes continue.
+pub(crate) fn release_all(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+    for id in d.base().conversations_of_agent(agent) {
+        let row = d.conversation(id)?;
+        if row.owner() != Some(agent) || !row.can_wait() {
+            continue;
+        }
+        let snoozed_until_ms = row.alarm(Alarm::Scheduled).filter(|until_ms| *until_ms > d.at_ms);
+        release(d, id)?;
+        if let Some(until_ms) = snoozed_until_ms {
+            status::snooze(d, id, None, until_ms)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn set_disabled(d: &mut Draft<'_>, agent: AgentId, disabled: bool) -> Result<Receipt, Rejection> {
+    if disabled {
+        release_all(d, agent)?;
+    }
+    d.agent_mut(agent)?.disabled = disabled;
+    Ok(d.receipt())
+}

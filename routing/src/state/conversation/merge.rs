@@ -1,0 +1,124 @@
+//! Merging duplicate conversations.
+//!
+//! A merge links two conversations and copies no messages. Each transcript therefore keeps its own customer, encryption
+//! keys and retention. Neither conversation may already be merged into another, so the links cannot form a cycle.
+
+use super::{close, eviction, status, update};
+use crate::event::{EntryKind, Receipt};
+use crate::helpdesk::{Editor, MergeDirection};
+use crate::ids::ConversationId;
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::state::draft::Draft;
+use crate::state::platform::features;
+use crate::state::rows::conversation::{Conversation, Stage};
+use crate::state::validate;
+
+pub(crate) fn merge(
+    d: &mut Draft<'_>,
+    target: ConversationId,
+    source: ConversationId,
+    editor: &Editor,
+) -> Result<Receipt, Rejection> {
+    if source == target {
+        return Err(validate::invalid(
+            "source",
+            "a conversation cannot be merged into itself",
+        ));
+    }
+    let (from, into) = (d.conversation(source)?, d.conversation(target)?);
+    for row in [from, into] {
+        update::may_edit(d, row, editor)?;
+        let is = match row.triage() {
+            triage if triage.merged_into.is_some() => "already merged",
+            triage if triage.spam => "spam",
+            _ => continue,
+        };
+        return Err(Rejection::WrongState {
+            is: is.to_owned(),
+            needs: "neither merged nor spam".to_owned(),
+        });
+    }
+    if from.open() && from.is_call() && from.is_live() {
+        return Err(validate::invalid("source", "a call in progress cannot be merged"));
+    }
+    validate::at_most(
+        "number of merged conversations",
+        into.triage().merged.len() + 1,
+        limits::MERGED_MAX,
+    )?;
+    let tags = from.features().tags.clone();
+    let needs_work = from.awaiting_reply || from.in_queue() || (from.open() && !into.open());
+    let link = |other: &Conversation, direction| EntryKind::Merged {
+        conversation: other.id,
+        number: other.tracking.number,
+        direction,
+    };
+    let (in_source, in_target) = (link(into, MergeDirection::Into), link(from, MergeDirection::From));
+
+    d.entry(source, in_source)?;
+    status::discard(d, source)?;
+    let until_ms = d.at_ms.saturating_add(limits::MERGE_FORWARD_MS);
+    d.enter(source, Stage::Closed { until_ms })?
+        .update_triage(|triage| triage.merged_into = Some(target));
+
+    let seq = Some(d.entry(target, in_target)?);
+    d.conversation_mut(target)?
+        .update_triage(|triage| _ = triage.merged.insert(source));
+    features::update(d, target, |state| state.tags.extend(tags))?;
+    if needs_work {
+        demand_attention(d, target)?;
+    }
+    Ok(Receipt {
+        seq,
+        ..d.receipt_for(target)
+    })
+}
+
+/// Opens a target that has taken on an unanswered message, so that the message is not overlooked.
+pub(crate) fn demand_attention(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let assignee = row.assignee();
+    match row.open() {
+        true => status::wake(d, id, None)?,
+        false => status::reopen(d, id, assignee)?,
+    }
+    d.conversation_mut(id)?.awaiting_reply = true;
+    Ok(())
+}
+
+/// Returns the conversation that receives replies to `source`. Returns `None` if `source` is not merged, or if its
+/// target can no longer be continued.
+pub(crate) fn destination(d: &Draft<'_>, source: ConversationId) -> Result<Option<ConversationId>, Rejection> {
+    let mut row = d.conversation(source)?;
+    while let Some(next) = row.triage().merged_into {
+        let Ok(target) = d.conversation(next) else {
+            let tombstone = d.stored().tombstones.rows().get(&next);
+            let may_reopen = tombstone.is_some_and(|tombstone| d.at_ms <= tombstone.reopen_until_ms);
+            eviction::require(d, (may_reopen && !d.base().keys().is_erased(next)).then_some(next))?;
+            return Ok(None);
+        };
+        row = target;
+    }
+    Ok((row.id != source && !row.triage().spam && close::may_continue(d, row)).then_some(row.id))
+}
+
+/// Asks for a merged conversation's target to be restored, so that [`separate`] can update it.
+pub(crate) fn require_target(d: &Draft<'_>, row: &Conversation) -> Result<(), Rejection> {
+    let is_stored = |id: &ConversationId| d.conversation(*id).is_err() && !d.base().keys().is_erased(*id);
+    eviction::require(d, row.triage().merged_into.filter(is_stored))
+}
+
+/// Undoes the merge of a conversation that is being reopened. An evicted target keeps its link, which grants no access.
+pub(crate) fn separate(d: &mut Draft<'_>, source: ConversationId) -> Result<(), Rejection> {
+    let Some(target) = d.conversation(source)?.triage().merged_into else {
+        return Ok(());
+    };
+    d.conversation_mut(source)?
+        .update_triage(|triage| triage.merged_into = None);
+    if d.conversation(target).is_ok() {
+        d.conversation_mut(target)?
+            .update_triage(|triage| _ = triage.merged.remove(&source));
+    }
+    Ok(())
+}

@@ -214,7 +214,8 @@ test("a suggested reply and its translation go into the draft", async ({ workspa
 
 test("a draft survives the end of the session", async ({ workspace, mia, newPage }) => {
   const email = await workspace.email({ subject: "Refund", text: "Where is my refund?" });
-  const [data, page] = [await workspace.createAccount(mia), await newPage({ baseURL: workspace.url })];
+  const data = { ...(await workspace.createAccount(mia)), workspace: workspace.id };
+  const page = await newPage({ baseURL: workspace.url });
   async function signIn() {
     await expect(await page.request.post("/v1/login/password", { data })).toBeOK();
     await page.goto(email.path);

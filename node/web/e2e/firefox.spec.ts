@@ -1,5 +1,6 @@
 // Playwright needs its own patched Firefox. Puppeteer drives the distribution's build through WebDriver BiDi.
 
+import { mkdirSync } from "node:fs";
 import puppeteer, { type Browser } from "puppeteer-core";
 import { test as base, DESKTOP, expect, FIREFOX } from "./support";
 import { shopPage } from "./support/chat";
@@ -17,6 +18,9 @@ const test = base.extend<{ firefox: Browser }>({
     await firefox.close();
   },
 });
+
+// On a node with several workspaces, the sign-in form also asks for the workspace.
+test.use({ nodes: 1 });
 
 test("in Firefox, an agent signs in and answers a chat from the widget", async ({
   workspace,
@@ -43,7 +47,8 @@ test("in Firefox, an agent signs in and answers a chat from the widget", async (
   const { email, password } = await workspace.createAccount(mia);
   const agent = await openTab(`${workspace.url}/sign-in`);
   await type(agent, "input[name=email]", email);
-  await send(agent, "input[type=password]", password);
+  // Querying elements during a navigation leaves unhandled rejections in Puppeteer.
+  await Promise.all([agent.waitForNavigation(), send(agent, "input[type=password]", password)]);
   await waitForText(agent, "button", "Go online");
   await clickButton(agent, "Go online");
   await clickButton(agent, "Accept");
@@ -58,5 +63,9 @@ test("in Firefox, an agent signs in and answers a chat from the widget", async (
   await waitForText(agent, EDITOR, "A draft");
   await waitForText(agent, "[role=log] strong", "two");
   expect(await agent.evaluate(() => document.documentElement.scrollWidth - innerWidth)).toBeLessThanOrEqual(0);
-  if (process.env.KAIWA_SHOTS) await agent.screenshot({ path: `${process.env.KAIWA_SHOTS}/firefox.png` });
+  const shots = process.env.KAIWA_SHOTS;
+  if (shots) {
+    mkdirSync(shots, { recursive: true });
+    await agent.screenshot({ path: `${shots}/firefox.png` });
+  }
 });

@@ -68,12 +68,13 @@ export function listenForShortcuts(): () => void {
   let previous: KeyboardEvent | undefined;
   let typing: { editor: Element; at: number } | undefined;
   function onKeyDown(event: KeyboardEvent) {
+    if (event.key === "Escape" || event.key === "Enter") typing = undefined;
     // Autofill dispatches `keydown` events that have no key.
     if (!event.key || event.defaultPrevented || event.isComposing || !(event.target instanceof Element)) return;
     if (event.target.closest(OVERLAY)) return;
     const isPlain = !event.ctrlKey && !event.metaKey && !event.altKey;
     const editor = event.target.closest("[contenteditable]");
-    if (editor) typing = isPlain && event.key !== "Escape" ? { editor, at: event.timeStamp } : undefined;
+    if (editor) typing = isPlain ? { editor, at: event.timeStamp } : undefined;
     // The editor disappears if a colleague takes or merges the conversation. The rest of the sentence is not shortcuts.
     if (isPlain && typing && !typing.editor.isConnected && event.timeStamp - typing.at < TYPING_PAUSE_MS) {
       typing.at = event.timeStamp;

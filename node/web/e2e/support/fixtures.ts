@@ -167,7 +167,7 @@ export const test = base.extend<Options & Fixtures, { sharedCluster: () => Promi
       const page = existing ?? (await newPage({ baseURL: origin, ...options }));
       const url = origin + (path ?? (person instanceof Staff ? "/inbox/mine" : "/chat"));
       if (account && person instanceof Staff) {
-        const data = await workspace.createAccount(person);
+        const data = { ...(await workspace.createAccount(person)), workspace: workspace.id };
         await expect(await page.request.post(`${origin}/v1/login/password`, { data, headers: { origin } })).toBeOK();
         await page.goto(url);
       } else {

@@ -87,8 +87,11 @@ test("navigation", async ({ workspace, sue, open }) => {
     report(`${size}: switch view`, switches);
     const opens = [];
     for (const { number, text } of tickets) {
+      // The list renders only the rows near the visible ones.
+      const row = `${ROWS} a[href$="/${number}"]`;
+      await page.locator(row).scrollIntoViewIfNeeded();
       await delay(600);
-      opens.push(await timeClick(page, `${ROWS} a[href$="/${number}"]`, '[role="log"]', text));
+      opens.push(await timeClick(page, row, '[role="log"]', text));
     }
     report(`${size}: open conversation`, opens);
     await page.close();

@@ -33,7 +33,7 @@ export function NotFoundPage(): ReactElement {
   );
 }
 
-/** Replaces a page that failed to load or render. It tries again by itself during an outage. */
+/** Replaces a page that failed to load or render. It retries automatically during an outage. */
 export function ErrorPage({ error, reset }: ErrorComponentProps): ReactElement {
   const router = useRouter();
   useEffect(() => {

@@ -65,7 +65,7 @@ test("the widget solves the challenge, and a missing or used solution gets no to
   );
 });
 
-test("a blocked visitor is told so, and the widget does not take a new identity", async ({ site, workspace }) => {
+test("a blocked visitor sees a notice, and the widget does not take a new identity", async ({ site, workspace }) => {
   const chat = await site.open("shop");
   await chat.start("hello");
   await chat.shows("hello", "#entries");
@@ -87,7 +87,7 @@ test("a blocked visitor is told so, and the widget does not take a new identity"
   await checkPage(newcomer.page, "widget-blocked");
 });
 
-test("a rate-limited visitor is told why", async ({ site }) => {
+test("a rate-limited visitor sees the reason", async ({ site }) => {
   const chat = await site.open("shop");
   await chat.start("hello");
   await chat.shows("hello", "#entries");

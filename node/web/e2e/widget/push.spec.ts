@@ -105,7 +105,7 @@ test("a customer who left the site gets the reply as a push notification", async
     }).toPass({ timeout: 20_000 });
   });
 
-  await test.step("the agent is told when the subscription has expired", async () => {
+  await test.step("the agent is notified when the subscription has expired", async () => {
     await leaveSite();
     await pushService.post(`/expire-subscription/${clientHash}`);
     const agent = agentInbox(await open(mia, `/conversations/${id}`));

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks both API listeners against the OpenAPI description with Schemathesis, using the demo tenant.
+"""Checks both API listeners against the OpenAPI description with Schemathesis, using the sample tenant.
 
     cargo xtask suite api schemathesis [--seed N] [-- --cases N]
 
@@ -23,7 +23,7 @@ from node import ROOT, Node, wait_for
 NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoints)"
 
 # These run with an owner's session cookie, because a supervisor's token has no session and lacks their permissions.
-WITH_SESSION = r"/v1/(session|holds|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)|(contacts|conversations)/.*/(export|hold|redact)$)"
+WITH_SESSION = r"/v1/(session|holds|contact-export|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)|(contacts|conversations)/.*/(export|hold|redact)$)"
 # This ends the session, so it runs after them.
 LOGOUT = r"/v1/logout"
 
@@ -79,6 +79,18 @@ RULES = [
     "passkeys_unavailable",
     "this is not a valid email address",
     "each priority's accumulation rate must be at least that of the priority below it",
+    "invalid filter: ",
+    "a view's name must be one line of text",
+    "number of saved views",
+    "a company's name must have",
+    "a company needs a name",
+    "is not a domain such as",
+    "a new contact needs a field or an address",
+    "a subject must be one line of text",
+    "the status `snoozed`",
+    "spam must be resolved",
+    "a conversation cannot be merged into itself",
+    "this account cannot reach the customer at this address",
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.

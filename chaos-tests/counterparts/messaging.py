@@ -159,7 +159,7 @@ def story(cluster, services, say):
         cluster.say(places[name], "明日です。")
         until(f"{name} receives the reply", lambda: services.answers(name) == ["明日です。"])
         until("the reply is marked as sent", lambda: cluster.delivered(places[name], "provider"))
-        say(f"{name}: a message is queued, accepted and answered")
+        say(f"{name}: a message is queued, assigned and answered")
     dead = cluster.kill_the_leader()
     say(f"killed the leader (node {dead})")
     said = [f"message {number}" for number in range(MEANWHILE)]

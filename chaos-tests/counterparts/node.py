@@ -104,10 +104,10 @@ admin_keys = [{{ name = "check", key_env = "KAIWA_ADMIN_KEY" }}]
             process.wait()
 
     def with_the_demo(self, more=""):
-        """Initializes a single-node cluster and loads the demo tenant with `more` appended. Returns the tenant ID."""
+        """Initializes a single-node cluster and loads the sample tenant with `more` appended. Returns the tenant ID."""
         self.run("cluster", "init", "--node", f"{self.number}=127.0.0.1:{self.cluster}")
         wait_for(f"{self.admin}/readyz")
         shop = self.folder / "shop.toml"
-        shop.write_text((ROOT / "ops/demo-tenant.toml").read_text() + more)
+        shop.write_text((ROOT / "ops/sample-tenant.toml").read_text() + more)
         self.run("tenant", "load", shop)
         return self.ask("GET", "/v1/admin/tenants")["tenants"][0]["id"]

@@ -41,6 +41,7 @@ EVICTED_WITHIN = 180
 THRESHOLDS = {
     "lag_entries > 10000": "lag_entries > 100",
     "wait_seconds > 60": "wait_seconds > 3",
+    "backlog_age_seconds) > 3 * 86400": "backlog_age_seconds) > 3",
     "lag_seconds > 3600": "lag_seconds > 3",
     "age_seconds > 10800": "age_seconds > 10",
     "export_lag_seconds > 10800": "export_lag_seconds > 15",
@@ -128,7 +129,7 @@ class Cluster:
             wait_for(f"{node.admin}/readyz")
         shop = folder / "shop.toml"
         key = '\n[[key]]\nkid = "check"\nalgorithm = "HS256"\nsecret_env = "SECRET"\n'
-        shop.write_text((ROOT / "ops/demo-tenant.toml").read_text() + key)
+        shop.write_text((ROOT / "ops/sample-tenant.toml").read_text() + key)
         one.run("tenant", "load", shop)
         self.tenant = one.ask("GET", "/v1/admin/tenants")["tenants"][0]["id"]
         self.watch(prometheus)
@@ -272,6 +273,17 @@ def nobody_there(cluster):
     yield
     conversation = started["receipt"]["conversation"]
     cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
+
+
+def email_unassigned(cluster):
+    supervisor = cluster.token("supervisor", "hana")
+    email = {"customer": "eve", "channel": "email", "to": {"external": True}, "message": {"text": "About your order"}}
+    status, started = cluster.call("POST", "/v1/conversations", supervisor, email)
+    assert status == 200, started
+    yield
+    assert not cluster.fires("KaiwaQueueWithoutAgents"), "an email fired the alert for chats and calls"
+    status, updated = cluster.call("PATCH", f"/v1/conversations/{started['receipt']['conversation']}", supervisor, {"status": "resolved"})
+    assert status == 200, updated
 
 
 def tokens_refused(cluster):
@@ -758,6 +770,7 @@ WALKS = {
     "KaiwaCompactionFailing": compaction_fails,
     "KaiwaReplicaClosed": replica_closed,
     "KaiwaQueueWithoutAgents": nobody_there,
+    "KaiwaBacklogAging": email_unassigned,
     "KaiwaAuthFailuresHigh": tokens_refused,
     "KaiwaErrorBudgetBurn": requests_fail,
     "KaiwaFileDescriptorsLow": files_run_out,

@@ -47,8 +47,6 @@ const CUSTOMERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(400);
 /// How long to wait for every reply to be delivered or marked as failed after the clients stop sending.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
-/// The prefix of the failure reason that a node reports when it does not know whether a reply was sent.
-const IN_DOUBT: &str = "it may have been sent";
 
 fn resource(address: &str, staffed: bool) -> String {
     let account = |name: &str, channel: &str| {
@@ -310,8 +308,9 @@ impl Provider {
                 talk.said
             ));
         }
-        let told: BTreeMap<Seq, &str> = contents
-            .filter_map(|content| Some((content["of"].as_u64()?, content["why"].as_str()?)))
+        let failures: BTreeMap<Seq, &Value> = contents
+            .filter(|content| content["kind"] == "undelivered")
+            .filter_map(|content| Some((content["of"].as_u64()?, content)))
             .collect();
         let account = ACCOUNTS[customer % 2];
         let taken = self.taken.lock();
@@ -320,7 +319,7 @@ impl Provider {
         let lost = talk
             .answers
             .iter()
-            .find(|(seq, text)| !had.contains(&text) && !told.contains_key(seq));
+            .find(|(seq, text)| !had.contains(&text) && !failures.contains_key(seq));
         if let Some((seq, text)) = lost {
             return Some(format!(
                 "{account}: reply {text} (entry {seq}) was neither delivered nor marked as failed"
@@ -328,7 +327,7 @@ impl Provider {
         }
         let numbers: Vec<usize> = had.iter().filter_map(|text| number_of_reply(text)).collect();
         let in_doubt: Vec<usize> = (talk.answers.iter())
-            .filter(|(seq, _)| told.get(seq).is_some_and(|why| why.starts_with(IN_DOUBT)))
+            .filter(|(seq, _)| failures.get(seq).is_some_and(|failure| failure["unconfirmed"] == true))
             .filter_map(|(_, text)| number_of_reply(text))
             .collect();
         (!is_once_and_in_order(&numbers, &in_doubt)).then(|| {

@@ -67,7 +67,7 @@ fn missing_key_and_unreachable_node_have_different_exit_codes() {
 
 #[test]
 fn sample_tenant_file_is_valid() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/demo-tenant.toml");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/sample-tenant.toml");
     let checked = kaiwa(&["tenant", "check", file.to_str().unwrap()]);
     assert_eq!(code(&checked), Some(0), "{}", err(&checked));
     assert!(out(&checked).contains("supervisor hana"), "{}", out(&checked));

@@ -205,8 +205,7 @@ impl World {
         let boss = token("k", Role::Supervisor, "boss");
         let (_, page) = self.nodes.call(Method::GET, &path, &boss, None).await;
         let entries = page["entries"].as_array().into_iter().flatten();
-        let reasons = entries.filter_map(|entry| entry["content"]["why"].as_str());
-        reasons.filter(|why| why.starts_with("it may have been sent")).count()
+        entries.filter(|entry| entry["content"]["unconfirmed"] == true).count()
     }
 
     /// Waits for `count` replies, and asserts that they echo the customer's messages once each and in order.

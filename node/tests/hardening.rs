@@ -19,7 +19,7 @@ use super::real_nodes::{self, TENANT};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts a single node and loads the demo tenant. The shell command `first` runs before the node starts, for example
+/// Starts a single node and loads the sample tenant. The shell command `first` runs before the node starts, for example
 /// to set a `ulimit`. `more` is extra TOML for the node's configuration.
 async fn start(dir: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
@@ -33,7 +33,7 @@ async fn start(dir: &Path, first: &str, more: &str) -> LocalCluster {
         ..real_nodes::options(dir, 1)
     };
     let cluster = LocalCluster::start(options).await.expect("the node starts");
-    let tenant = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/demo-tenant.toml");
+    let tenant = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/sample-tenant.toml");
     cluster.load_tenant(&tenant, TENANT).unwrap();
     cluster
 }

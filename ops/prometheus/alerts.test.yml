@@ -1,6 +1,7 @@
 # promtool test rules ops/prometheus/alerts.test.yml
 rule_files: [alerts.yml]
-evaluation_interval: 15s
+# Prometheus's default. Every test evaluates every rule at each step, so a shorter interval multiplies the run time.
+evaluation_interval: 1m
 
 tests:
   - name: losing quorum fires an alert that resolves when quorum returns
@@ -11,7 +12,7 @@ tests:
       - { series: 'kaiwa_raft_has_leader{shard="1", instance="b"}', values: '0x16 1x8' }
     alert_rule_test:
       - { eval_time: 2m, alertname: KaiwaShardWithoutLeader }
-      - eval_time: 3m30s
+      - eval_time: 4m
         alertname: KaiwaShardWithoutLeader
         exp_alerts:
           - exp_labels: { shard: "1", severity: page }
@@ -103,6 +104,33 @@ tests:
             exp_annotations:
               summary: Customers are waiting in sales although agents are available
               runbook: docs/operators/runbooks.md#kaiwaqueuestuck
+
+  - name: without agents, a chat fires an alert within minutes, but email only after three days
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_queue_agents{tenant="shop", queue="sales", state="available"}', values: '0x70' }
+      - { series: 'kaiwa_queue_depth{tenant="shop", queue="sales", priority="5"}', values: '40x10 41x59' }
+      - { series: 'kaiwa_queue_unassigned{tenant="shop", queue="sales", mode="asynchronous"}', values: '40x70' }
+      - { series: 'kaiwa_queue_unassigned{tenant="shop", queue="sales", mode="live"}', values: '0x10 1x59' }
+      - { series: 'kaiwa_queue_backlog_age_seconds{tenant="shop", queue="sales"}', values: '259200+60x65 0x4' }
+      - { series: 'kaiwa_queue_backlog_age_seconds{tenant="shop", queue="billing"}', values: '230000+60x70' }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: KaiwaQueueWithoutAgents }
+      - eval_time: 18m
+        alertname: KaiwaQueueWithoutAgents
+        exp_alerts:
+          - exp_labels: { tenant: shop, queue: sales, severity: ticket }
+            exp_annotations:
+              summary: No agents are available for sales
+              runbook: docs/operators/runbooks.md#kaiwaqueuewithoutagents
+      - eval_time: 63m
+        alertname: KaiwaBacklogAging
+        exp_alerts:
+          - exp_labels: { tenant: shop, queue: sales, severity: ticket }
+            exp_annotations:
+              summary: Email or messages older than three days are unassigned in sales
+              runbook: docs/operators/runbooks.md#kaiwabacklogaging
+      - { eval_time: 68m, alertname: KaiwaBacklogAging }
 
   - name: a certificate that expires in ten days fires an alert, but one that expires in a year does not
     interval: 1m

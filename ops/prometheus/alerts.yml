@@ -140,12 +140,20 @@ groups:
           summary: 'Customers are waiting in {{ $labels.queue }} although agents are available'
           runbook: docs/operators/runbooks.md#kaiwaqueuestuck
       - alert: KaiwaQueueWithoutAgents
-        expr: 'sum by (tenant, queue) (kaiwa_queue_depth) > 0 and on (tenant, queue) kaiwa_queue_agents{state="available"} == 0'
+        expr: 'sum by (tenant, queue) (kaiwa_queue_unassigned{mode="live"}) > 0 and on (tenant, queue) kaiwa_queue_agents{state="available"} == 0'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'No agents are available for {{ $labels.queue }}'
           runbook: docs/operators/runbooks.md#kaiwaqueuewithoutagents
+      # Three days allow for a weekend. Adjust the threshold to your response time target.
+      - alert: KaiwaBacklogAging
+        expr: 'max by (tenant, queue) (kaiwa_queue_backlog_age_seconds) > 3 * 86400'
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Email or messages older than three days are unassigned in {{ $labels.queue }}'
+          runbook: docs/operators/runbooks.md#kaiwabacklogaging
       - alert: KaiwaInvariantViolated
         expr: 'increase(kaiwa_invariant_violations_total[10m]) > 0 or (kaiwa_invariant_violations_total unless kaiwa_invariant_violations_total offset 10m) > 0'
         labels: { severity: page }

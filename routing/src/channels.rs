@@ -137,6 +137,9 @@ pub enum SentMessage {
     },
 }
 
+/// Precedes the stored reason of a failed delivery if the provider may have accepted the message nevertheless.
+pub const UNCONFIRMED: &str = "it may have been sent: ";
+
 /// The delivery status of an outbound message. It advances from `Accepted` through `Delivered` to `Read`. `Failed` is
 /// final.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

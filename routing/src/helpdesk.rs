@@ -6,10 +6,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::ids::{AgentId, Millis, QueueId};
+use crate::limits::ATTRIBUTE_KEY_MAX_BYTES;
 use crate::payload::{Principal, Value};
 
 /// The name prefix of the attributes that store a conversation's custom fields.
 pub const FIELD_ATTRIBUTES: &str = "staff.field.";
+
+/// The kind of the resources that define conversations' custom fields.
+pub const CONVERSATION_FIELD_KIND: &str = "conversation_field";
+
+/// The maximum length of a conversation field's name, in bytes. With its prefix, the name must fit in an attribute key.
+pub const FIELD_NAME_MAX_BYTES: usize = ATTRIBUTE_KEY_MAX_BYTES - FIELD_ATTRIBUTES.len();
 
 /// Whether a conversation needs work from staff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

@@ -68,6 +68,7 @@ pub mod contacts;
 pub mod decimal;
 pub mod event;
 pub mod explanation;
+pub mod factor;
 pub mod features;
 pub mod feed;
 pub mod files;

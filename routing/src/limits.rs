@@ -225,6 +225,8 @@ pub const TAGS_MAX: usize = 64;
 pub const MERGED_MAX: usize = 64;
 /// How long replies to a merged conversation are passed on to its target, in milliseconds.
 pub const MERGE_FORWARD_MS: u64 = 30 * 24 * 3_600_000;
+/// How long after closing a conversation staff can reopen it and have the reports omit the closure, in milliseconds.
+pub const UNDO_CLOSE_MS: u64 = 5 * 60_000;
 /// The maximum number of open conversations on one channel that can be assigned to an agent by hand.
 pub const ASSIGNED_MAX: usize = 10_000;
 /// The maximum number of distinct agents who can be mentioned in one conversation.

@@ -504,7 +504,7 @@ fn decide(
             conversation,
             agent,
             by,
-        } => offer::assign_manually(d, *conversation, *agent, by),
+        } => conversation::assignment::assign_manually(d, *conversation, *agent, by),
 
         Command::SignIn { agent, presence } => presence::sign_in(d, *agent, presence),
         Command::SignOut { agent } => presence::sign_out(d, *agent),

@@ -284,7 +284,9 @@ impl World {
                     if !self.triages
                         && matches!(
                             command,
-                            Command::UpdateConversation { .. } | Command::MergeConversations { .. }
+                            Command::UpdateConversation { .. }
+                                | Command::MergeConversations { .. }
+                                | Command::SetAgentDisabled { .. }
                         )
                     {
                         return;
@@ -390,6 +392,32 @@ impl World {
         naive_report::compare(&self.report, &counted);
     }
 
+    /// Asserts that no more waits have ended than began, and that only open conversations account for the difference.
+    fn waits_balance(&self) {
+        let (mut queues, mut customers) = (Metrics::default(), Metrics::default());
+        let mut add = |key: &RowKey, metrics: &Metrics| match key.subject {
+            Subject::Visits { .. } => queues.add(metrics),
+            Subject::Customers { .. } => customers.add(metrics),
+            _ => {}
+        };
+        for (key, metrics) in &self.left {
+            add(key, metrics);
+        }
+        for (key, metrics) in self.tenant().report() {
+            add(key, metrics);
+        }
+        let open = self
+            .tenant()
+            .conversations(None)
+            .filter(|view| view.ended_at_ms.is_none())
+            .count() as u64;
+        for visits in [queues.visits, customers.visits] {
+            let began = visits.arrived + visits.moved_in;
+            let ended = visits.answered + visits.abandoned + visits.canceled + visits.snoozed + visits.moved_out;
+            assert!((ended..=ended + open).contains(&began), "{open} open: {visits:?}");
+        }
+    }
+
     /// Asserts that replaying the log, with or without a snapshot halfway, produces an identical state.
     fn replay(&self) {
         let mut again = State::new();
@@ -463,6 +491,7 @@ proptest! {
             world.step(step);
         }
         world.quiet();
+        world.waits_balance();
         world.replay();
     }
 }

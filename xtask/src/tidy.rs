@@ -83,7 +83,7 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     // Lifecycle transitions call each other: for example, starting a conversation can close it.
     (
         "routing",
-        "state::conversation::{assignment, asynchronous, close, deferred_admission, escalate, idle, merge, message, offer, participants, resume, snooze, start, status, transfer, transfer_exclusion, update}",
+        "state::conversation::{close, deferred_admission, escalate, idle, message, offer, participants, resume, snooze, start, transfer, transfer_exclusion}",
     ),
 ];
 

@@ -13,7 +13,7 @@ use clap::Args;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use protocol::conversation::{EntryContent, EntryPage, Party};
-use protocol::token::Role;
+use routing::ids::CustomerId;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -193,23 +193,33 @@ impl Service {
     }
 }
 
-/// Returns the text of every message that the cluster has stored from a customer.
-async fn stored_messages(http: &reqwest::Client, stage: &RunFixture, customer: &str) -> Result<Vec<String>> {
-    let token = stage.tenants[0].token(Role::Customer, &format!("web_chat:{customer}"))?;
+/// Returns the text of every message that the cluster has stored from `address`. `token` is a supervisor's,
+/// because no customer token can name a contact that was created from an address.
+async fn stored_messages(
+    http: &reqwest::Client,
+    stage: &RunFixture,
+    token: &str,
+    address: &str,
+) -> Result<Vec<String>> {
     let url = stage.urls.last().context("the cluster has no nodes")?;
     let get = async |path: String| -> Result<Value> {
-        let answer = http.get(format!("{url}{path}")).bearer_auth(&token).send().await?;
+        let answer = http.get(format!("{url}{path}")).bearer_auth(token).send().await?;
         Ok(answer.error_for_status()?.json().await?)
     };
-    let me = get("/v1/me".to_owned()).await?;
+    let mut conversations = Vec::new();
+    for CustomerId(customer) in [
+        CustomerId::of_address("web_chat", address),
+        CustomerId::of_unverified_address("web_chat", address),
+    ] {
+        let page = get(format!("/v1/conversations?order=asc&customer={customer}")).await?;
+        let listed = page["conversations"].as_array();
+        conversations.extend_from_slice(listed.context("the response has no conversation list")?);
+    }
     let mut said = Vec::new();
-    for conversation in me["conversations"]
-        .as_array()
-        .context("the /v1/me response has no conversation list")?
-    {
+    for conversation in conversations {
         let id = conversation["conversation"]
             .as_str()
-            .context("a conversation in the /v1/me response has no ID")?;
+            .context("a listed conversation has no ID")?;
         let mut after = 0;
         loop {
             let page = get(format!("/v1/conversations/{id}/entries?after={after}&limit=500")).await?;
@@ -234,7 +244,14 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let temporary = tempfile::tempdir()?;
     let place = args.place.place(temporary.path())?;
     let load_before = load_average();
-    let scenario = pairs::minimal_scenario("channels", "Inbound messages from a messaging provider")?;
+    let scenario = pairs::scenario(&pairs::Layout {
+        name: "channels",
+        about: "Inbound messages from a messaging provider",
+        nodes: 1,
+        tenants: 1,
+        conversations: 1,
+        supervisors: 1,
+    })?;
     let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let tenant = stage.tenants[0].id;
@@ -291,6 +308,8 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     late.iter()
         .flatten()
         .for_each(|late| took(&mut took_us, late.as_micros() as u64));
+    let supervisors = pairs::supervisors(&stage, &scenario)?;
+    let token = supervisors.first().context("the scenario has no supervisor")?;
     let (http, stage_read, service) = (client()?, &stage, &service);
     let wrong: u64 = stream::iter((0..).zip(&late))
         .map(|(customer, late)| {
@@ -300,7 +319,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
                     true => address(customer),
                     false => format!("P{customer}"),
                 };
-                let said = stored_messages(http, stage_read, &name).await?;
+                let said = stored_messages(http, stage_read, token, &name).await?;
                 let right = (0..late.len()).map(|number| number.to_string());
                 anyhow::Ok(u64::from(!said.into_iter().eq(right)))
             }

@@ -20,7 +20,7 @@ def ids_do_not_open_other_peoples_data(server):
     file = "/v1/files/" + tenant.upload(chat, hana, "a.txt", b"private file")["file"]
     unfinished = tenant.announce_upload(chat, hana, 4).require().headers["location"]
     base = f"/v1/conversations/{chat}"
-    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/survey", "/call")
+    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/survey", "/call", "/channels")
     requests = [("GET", base + path, None) for path in reads] + [
         ("POST", f"{base}/files?name=x", b"x"),
         ("POST", f"{base}/transcript", {"address": "x@example.net"}),
@@ -29,6 +29,7 @@ def ids_do_not_open_other_peoples_data(server):
         ("POST", f"{base}/handoff", {}),
         ("POST", f"{base}/integration/notes", {"integration": "shop", "text": "x"}),
         ("POST", f"{base}/softphone", {"sdp": "x"}),
+        ("PATCH", base, {"priority": 9}),
         ("DELETE", base, None),
         ("GET", file, None),
         ("GET", f"{file}/link", None),
@@ -55,6 +56,7 @@ def ids_do_not_open_other_peoples_data(server):
         if "private matter" in server.call("GET", "/v1/search?text=private", token).text:
             admitted.append((caller, "search"))
     for_staff = ("contacts", "contacts/hana", "contacts/hana/conversations", "resources/canned_response", "channels", "reports/wallboard", "me/mentions")
+    for_staff += ("views", "directory", "companies", "contact-export", "contacts/hana/block")
     admitted += [("visitor", path) for path in for_staff if server.call("GET", f"/v1/{path}", callers["visitor"]).ok]
     assert not admitted, admitted
 

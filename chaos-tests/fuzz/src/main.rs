@@ -32,7 +32,7 @@ use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId,
 use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings, Rule};
 use routing::state::State;
 
-const TENANT: &str = include_str!("../../../ops/demo-tenant.toml");
+const TENANT: &str = include_str!("../../../ops/sample-tenant.toml");
 const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\
     References: <3.0000000000000000000000000000002a@shop.example>\r\nContent-Type: multipart/report; boundary=B\r\n\r\n\
     --B\r\nContent-Type: text/html\r\n\r\n<p>hello</p>\r\n--B\r\n\r\nAction: failed\r\n--B--\r\n";

@@ -1,31 +1,30 @@
 //! Routes that manage companies, which group contacts.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod storage;
 
 use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
-use engine::query::customers::{COMPANY_DOMAIN, COMPANY_NAME, Profile};
+use engine::query::customers::{COMPANY_DOMAIN, Profile};
 use engine::query::{self, ContactSelection, SearchContacts};
 use engine::service::companies::{member_count, visible_company};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::{AppState, Reply};
-use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
-use routing::command::{Command, Value};
 use routing::contacts::{COMPANY_ID, ContactUpdate, NAME, NOTES};
-use routing::ids::{Channel, CustomerId};
-use routing::limits::ADDRESS_MAX_BYTES;
+use routing::ids::CustomerId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::contact_input::{conflict, is_domain, new_record_number};
+pub(crate) use self::storage::find_or_create;
+use self::storage::{erase, save, submit};
+use crate::contact_input::new_record_number;
 use crate::conversation_list::search_text;
 
 /// The number of member counts that one request queries at a time. Each round can wait for a flush of the index.
@@ -263,109 +262,5 @@ pub async fn delete(
             break;
         }
     }
-    let command = Command::Erase {
-        conversations: Vec::new(),
-        customers: vec![id],
-        by: identity.principal(),
-    };
-    state.submit(&identity, RequestKey::own(), command).await
-}
-
-/// Returns the ID of the company with this name, and creates the company if there is none.
-pub(crate) async fn find_or_create(state: &AppState, identity: &Identity, name: &str) -> Result<String, Problem> {
-    if let Some(found) = owner(state, identity, COMPANY_NAME, name_key(name)?).await? {
-        return Ok(found.0);
-    }
-    let request = CompanyRequest {
-        name: Some(name.to_owned()),
-        ..CompanyRequest::default()
-    };
-    let id = CustomerId::company(rand::random());
-    Ok(save(state, identity, id, request).await?.company)
-}
-
-/// Returns the form in which names are compared.
-fn name_key(name: &str) -> Result<String, Problem> {
-    let key = name.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase();
-    if key.is_empty() || key.len() > ADDRESS_MAX_BYTES {
-        let detail = format!("a company's name must have 1 to {ADDRESS_MAX_BYTES} bytes");
-        return Err(Problem::invalid("invalid_value", "/name", detail));
-    }
-    Ok(key)
-}
-
-fn normalize_domain(input: &str) -> Result<String, Problem> {
-    let domain = input.trim().trim_start_matches('@').to_lowercase();
-    if !is_domain(&domain) {
-        let detail = format!("`{input}` is not a domain such as `acme.example`");
-        return Err(Problem::invalid("invalid_value", "/domains", detail));
-    }
-    Ok(domain)
-}
-
-/// Returns the company that has a name key or domain.
-async fn owner(state: &AppState, by: &Identity, channel: &str, address: String) -> Result<Option<CustomerId>, Problem> {
-    let channel = Channel(channel.to_owned());
-    let found = state
-        .query(by.tenant, query::ContactsByAnyAddress { channel, address })
-        .await?;
-    Ok(found.into_iter().map(|one| one.customer).find(CustomerId::is_company))
-}
-
-/// Stores the difference between the request and the company, so that a repeated request changes nothing.
-async fn save(state: &AppState, by: &Identity, id: CustomerId, request: CompanyRequest) -> Result<Company, Problem> {
-    let before = state.query(by.tenant, query::Contact(id.clone())).await?;
-    let mut lookups: Vec<(&str, &'static str, BTreeSet<String>)> = Vec::new();
-    if let Some(name) = &request.name {
-        lookups.push((COMPANY_NAME, "company_exists", [name_key(name)?].into()));
-    }
-    if let Some(domains) = &request.domains {
-        let domains = domains.iter().map(|domain| normalize_domain(domain));
-        lookups.push((COMPANY_DOMAIN, "domain_in_use", domains.collect::<Result<_, _>>()?));
-    }
-    let mut fields = BTreeMap::new();
-    for (field, text) in [(NAME, request.name), (NOTES, request.notes)] {
-        let current = before.as_ref().and_then(|before| before.text(field));
-        if let Some(text) = text.filter(|text| Some(text.trim()) != current) {
-            fields.insert(field.to_owned(), Some(Value::Text(text.trim().to_owned())));
-        }
-    }
-    let mut updates = Vec::new();
-    if !fields.is_empty() {
-        updates.push((id.clone(), ContactUpdate::Fields(fields)));
-    }
-    for (channel, code, wanted) in lookups {
-        let current: BTreeSet<String> = match &before {
-            Some(before) => before.addresses_on(channel).map(str::to_owned).collect(),
-            None => BTreeSet::new(),
-        };
-        for address in &wanted ^ &current {
-            let theirs = wanted.contains(&address);
-            if theirs && owner(state, by, channel, address.clone()).await?.is_some() {
-                return Err(conflict(code, format!("another company already has `{address}`")));
-            }
-            let update = ContactUpdate::Address {
-                channel: Channel(channel.to_owned()),
-                address,
-                theirs,
-                source: (&by.principal()).into(),
-            };
-            updates.push((id.clone(), update));
-        }
-    }
-    submit(state, by, updates).await?;
-    Ok(visible_company(state, by, &id.0).await?.into())
-}
-
-async fn submit(
-    state: &AppState,
-    identity: &Identity,
-    updates: Vec<(CustomerId, ContactUpdate)>,
-) -> Result<(), Problem> {
-    if updates.is_empty() {
-        return Ok(());
-    }
-    let by = identity.principal();
-    let command = Command::UpdateContacts { updates, by };
-    state.submit(identity, RequestKey::own(), command).await.map(drop)
+    erase(&state, &identity, id).await
 }

@@ -4,6 +4,7 @@ use engine::http::input::{optional_integer, page_limit};
 use engine::query::{
     self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
 };
+use engine::service::commands::may_read;
 use engine::service::companies::member_ids;
 use engine::service::scope::{open_scope, search_scope};
 use engine::{AppState, Reply};
@@ -182,6 +183,15 @@ impl ConversationListParams {
         *self != self.paging()
     }
 
+    /// Returns whether `number` is the only filter.
+    fn is_number_lookup(&self) -> bool {
+        let lookup = Self {
+            number: self.number,
+            ..self.paging()
+        };
+        self.number.is_some() && *self == lookup
+    }
+
     /// Returns the cursor of a customer's list.
     pub(crate) fn id_cursor(&self) -> Result<Option<ConversationId>, Problem> {
         let cursor = self.cursor.as_deref().map(str::parse::<ConversationId>).transpose();
@@ -299,7 +309,10 @@ pub(crate) async fn find(
     if !params.has_filters() && !identity.has_authority(Action::Read) {
         criteria.agent = identity.agent();
     }
+    // A lookup by number is authorized afterward, by the same rule as one by ID.
+    let is_lookup = params.is_number_lookup();
     let scope = match criteria.excludes_closed() {
+        _ if is_lookup => None,
         true => open_scope(identity),
         false => search_scope(&*state.backend, identity).await?,
     };
@@ -314,7 +327,16 @@ pub(crate) async fn find(
         count: excerpts || params.count != Some(false),
         reader: Some(identity.into()),
     };
-    state.query(identity.tenant, search).await
+    let mut result = state.query(identity.tenant, search).await?;
+    if is_lookup {
+        for hit in std::mem::take(&mut result.found) {
+            if may_read(&*state.backend, identity, &hit.view).await? {
+                result.found.push(hit);
+            }
+        }
+        (result.page.total, result.page.next) = (result.found.len() as u64, None);
+    }
+    Ok(result)
 }
 
 /// Returns a page of the conversations that match `params`, for a caller who is not a customer.
@@ -324,7 +346,11 @@ pub(crate) async fn staff_page(
     params: &ConversationListParams,
 ) -> Reply<ConversationPage> {
     let limit = page_limit(params.limit, PAGE_MAX)?;
-    let FoundConversations { found, page } = find(state, identity, params, limit, false).await?;
+    let FoundConversations {
+        found,
+        page,
+        too_many_contacts,
+    } = find(state, identity, params, limit, false).await?;
     let rows = found
         .into_iter()
         .map(|hit| with_summary(state.render_conversation(identity, &hit.view), hit.summary));
@@ -333,5 +359,6 @@ pub(crate) async fn staff_page(
         next_cursor: page.next,
         total: (params.count != Some(false)).then_some(page.total),
         incomplete: page.incomplete,
+        too_many_contacts,
     }))
 }

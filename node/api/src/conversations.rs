@@ -9,14 +9,14 @@ use engine::query::{self, ConversationFilter};
 use engine::service::abuse;
 use engine::service::addresses::Destination;
 use engine::service::availability::{Availability, prospect};
-use engine::service::commands::{Start, on_behalf_of};
+use engine::service::commands::{Start, on_behalf_of, readable};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::service::tags;
 use engine::{AppState, Reply};
 use policy::rules::RoutingOverrides;
-use protocol::access::{Action, Identity, IdentityKind};
+use protocol::access::{Action, Identity, IdentityKind, permit};
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::frames::{ScheduledFor, Text, web_chat};
@@ -50,7 +50,8 @@ pub struct StartBody {
     /// The channel of the conversation. Defaults to `web_chat`.
     #[schema(example = "web_chat")]
     pub channel: Option<String>,
-    /// The ID of the customer. Required when staff start the conversation. Customers can omit it.
+    /// The ID of the customer. Customers can omit it. Staff can omit it if they set `to.address`, which selects the
+    /// contact with that verified address, or else a new contact.
     #[schema(min_length = 1, max_length = 128)]
     pub customer: Option<String>,
     /// Custom attributes, which routing rules can evaluate and agents can see.
@@ -114,8 +115,9 @@ pub struct StartConversationResponse {
 ///
 /// # Errors
 /// Returns `no_queue` if the rules select no queue, and `queue_full` or `queue_closed` if no queue admits the
-/// conversation. Returns `forbidden` if a customer sets a staff-only field, `missing_field` if staff omit `customer`,
-/// and `unknown_tag` if a tag is not defined. Returns `unknown_customer` if the contact exists but is hidden from you.
+/// conversation. Returns `forbidden` if a customer sets a staff-only field, `missing_field` if staff omit both `customer`
+/// and `to.address`, and `unknown_tag` if a tag is not defined.
+/// Returns `unknown_customer` if the contact exists but is hidden from you.
 ///
 /// If the sender or recipient of outbound messages cannot be determined, returns `no_channel_account`,
 /// `ambiguous_channel_account`, `no_address`, `ambiguous_address` or `invalid_address` with status 422. Returns
@@ -135,7 +137,15 @@ pub async fn start(
     key: RequestKey,
     JsonBody(body): JsonBody<StartBody>,
 ) -> Result<Response, Problem> {
-    let customer = on_behalf_of(&identity, body.customer)?;
+    let channel = body.channel.map_or_else(web_chat, Channel);
+    let mut customer = body.customer.map(CustomerId);
+    if let (None, Some(to)) = (identity.customer(), &body.to) {
+        customer = state
+            .channel_drivers()
+            .choose_customer(&state, &identity, &channel, customer, to)
+            .await?;
+    }
+    let customer = on_behalf_of(&identity, customer.map(|id| id.0))?;
     if identity.customer().is_some() {
         reject_staff_only_field(body.priority.is_some(), "/priority")?;
         reject_staff_only_field(!body.queues.is_empty(), "/queues")?;
@@ -146,7 +156,6 @@ pub async fn start(
     if let Some(typed) = &body.callback {
         state.check_callback(&identity, typed).await?;
     }
-    let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
     start.tags = tags::validate_tags(&state, identity.tenant, body.tags, "/tags").await?;
     let mut start = Start {
@@ -257,8 +266,8 @@ async fn check_existing_contact(state: &AppState, identity: &Identity, customer:
         return Ok(());
     }
     match state.query(identity.tenant, query::Contact(customer.clone())).await? {
-        Some(_) => scope::check_contact(&*state.backend, identity, customer).await,
-        None => Ok(()),
+        Some(contact) if !contact.is_bare_address() => scope::check_contact(&*state.backend, identity, customer).await,
+        _ => Ok(()),
     }
 }
 
@@ -334,6 +343,7 @@ async fn page(
         conversations: visible_views(state, &views, identity),
         total: None,
         incomplete: false,
+        too_many_contacts: false,
     }))
 }
 
@@ -402,7 +412,7 @@ pub async fn get(
 /// # Errors
 /// Returns `unknown_conversation` if the conversation does not exist or is not visible to `identity`.
 pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
-    let view = state.authorize(identity, Action::Read, conversation).await?;
+    let view = readable(&*state.backend, identity, conversation).await?;
     let mut shown = state.render_conversation(identity, &view);
     if identity.customer().is_none() {
         let summary = query::Summarize(conversation, identity.into());
@@ -461,7 +471,8 @@ pub async fn explain_routing(
     conversation: ConversationId,
     agent: Option<AgentId>,
 ) -> Reply<ExplanationResponse> {
-    state.authorize(identity, Action::Why, conversation).await?;
+    permit(identity, Action::Why)?;
+    readable(&*state.backend, identity, conversation).await?;
     let why = state
         .query(identity.tenant, query::Explain { conversation, agent })
         .await?;

@@ -394,7 +394,7 @@ impl ContactValidator {
             return Some(("too_large", format!("{name}: the limit is {max} bytes")));
         }
         let error = match self.fields.get(name) {
-            Some(field) => field.wrong(value),
+            Some(CustomerField(field)) => field.value_error(value),
             None if BUILT_IN_FIELDS.contains(&name) => {
                 (!matches!(value, Value::Text(_))).then(|| "expected a string".to_owned())
             }
@@ -668,6 +668,7 @@ pub async fn history(
         conversations,
         total: None,
         incomplete: false,
+        too_many_contacts: false,
     }))
 }
 

@@ -1,9 +1,12 @@
 //! Routes that permanently erase a conversation or all of a customer's data, for example to fulfill a GDPR request.
 
+mod references;
+
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Caller;
 use engine::http::input::PathParams;
+use engine::query::customers::Profile;
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
@@ -36,6 +39,13 @@ pub struct ErasureResponse {
     pub conversations: usize,
     /// The customer IDs that were erased, including merged IDs. Empty if only a conversation was erased.
     pub customers: Vec<String>,
+    /// The number of saved views that were deleted because they filter by the contact. Absent if there were none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_views: Option<usize>,
+    /// The names of the `blocklist` resources that still block one of the contact's IDs or addresses, and were
+    /// therefore kept. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kept_blocklist_entries: Vec<String>,
 }
 
 /// Permanently erases a contact and their conversations.
@@ -71,7 +81,7 @@ pub(super) async fn erase_customer_data(
     let known = profile(state, identity, customer).await?;
     let customers = privacy::covered_ids(state, identity.tenant, &known).await?;
     let own = privacy::conversation_ids_of(state, identity.tenant, &customers).await?;
-    erase_all(state, identity, own, &customers).await
+    erase_all(state, identity, own, &customers, Some(&known)).await
 }
 
 /// Permanently erases a closed conversation's transcript and files.
@@ -95,7 +105,7 @@ pub async fn erase_conversation(
     identity.require(Permission::DataErase)?;
     match state.authorize(&identity, Action::Read, conversation).await {
         Err(problem) if !may_erase_unread(&identity, &problem) => Err(problem),
-        _ => erase_all(&state, &identity, vec![conversation], &[]).await,
+        _ => erase_all(&state, &identity, vec![conversation], &[], None).await,
     }
 }
 
@@ -127,6 +137,7 @@ async fn erase_all(
     identity: &Identity,
     sources: Vec<ConversationId>,
     customers: &[CustomerId],
+    contact: Option<&Profile>,
 ) -> Reply<ErasureResponse> {
     let derived = privacy::derived_from(state, identity.tenant, sources.clone()).await?;
     let (mut ids, mut conversations) = (Vec::new(), Vec::new());
@@ -151,6 +162,11 @@ async fn erase_all(
         .collect();
     privacy::must_not_be_held(state, identity.tenant, &targets).await?;
     conversations.iter().try_for_each(closed)?;
+    let (mut views, mut kept_blocklist_entries) = (0, Vec::new());
+    if let Some(contact) = contact {
+        views = references::delete_views(state, identity, contact, customers).await?;
+        kept_blocklist_entries = references::prune_blocklist(state, identity, contact, customers).await?;
+    }
     // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.
     for some in ids.rchunks(ERASE_BATCH_MAX) {
         erase(state, identity, some.to_vec(), Vec::new()).await?;
@@ -160,6 +176,8 @@ async fn erase_all(
     }
     Ok(axum::Json(ErasureResponse {
         conversations: ids.len(),
+        deleted_views: (views > 0).then_some(views),
+        kept_blocklist_entries,
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
     }))
 }

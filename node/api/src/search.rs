@@ -73,6 +73,9 @@ pub struct SearchPage {
     pub total: u64,
     /// Whether conversations may be missing, for example because the search index is being rebuilt.
     pub incomplete: bool,
+    /// Whether `text` matches more than 100 contacts. Only the 100 most recently active ones then
+    /// contribute their conversations. Matches in the conversations themselves are not limited.
+    pub too_many_contacts: bool,
 }
 
 impl From<Excerpt> for SearchExcerpt {
@@ -118,7 +121,11 @@ pub async fn search(
             "`text` must contain at least one word",
         ));
     }
-    let FoundConversations { found, page } = find(&state, &identity, &params, limit, true).await?;
+    let FoundConversations {
+        found,
+        page,
+        too_many_contacts,
+    } = find(&state, &identity, &params, limit, true).await?;
     // Excerpts reveal content, so record a view in the audit log for each conversation in which the caller does not
     // take part.
     try_join_all(
@@ -136,5 +143,6 @@ pub async fn search(
         next_cursor: page.next,
         total: page.total,
         incomplete: page.incomplete,
+        too_many_contacts,
     }))
 }

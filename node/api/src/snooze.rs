@@ -56,8 +56,8 @@ pub struct RatingBody {
 
 /// Schedules a conversation to be queued at a given time, or when an agent is available again.
 ///
-/// The assignment ends and the customer is told. To keep the assignee and tell the customer nothing, set the status
-/// `snoozed` with `PATCH /v1/conversations/{conversation}`.
+/// This unassigns the conversation and adds a `scheduled` entry that the customer can see. To snooze silently and keep
+/// the assignee, set `snoozed_until_ms` with `PATCH /v1/conversations/{conversation}`.
 ///
 /// # Errors
 /// Returns `invalid` if the time is not in the future, `too_large` if it is too far ahead, and `queue_closed` if the
@@ -83,6 +83,7 @@ pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Re
 /// Returns a snoozed conversation to its queue immediately.
 ///
 /// The customer, the last assignee, the agent for whom the conversation is waiting, or a supervisor can unsnooze it.
+/// To end a silent snooze, set the status `open` with `PATCH /v1/conversations/{conversation}`.
 ///
 /// # Errors
 /// Returns `wrong_state` if the conversation is not snoozed, and `not_permitted` if any other agent tries to unsnooze

@@ -157,8 +157,11 @@ async fn change_channel(
         let detail = "this account cannot reach the customer at this address: add the address to the contact first";
         Problem::invalid("no_address", "/address", detail)
     };
+    let account: Option<ChannelAccount> = state.resource(identity.tenant, &request.account).await?;
+    let account = account.ok_or_else(unreachable)?;
+    let address = RegisteredDrivers.normalize_address(&account, request.address.trim().to_owned());
     let target = (reachable(&state, identity, &view).await?.into_iter())
-        .find(|known| known.account == request.account && known.address == request.address)
+        .find(|known| known.account == request.account && known.address == address)
         .ok_or_else(unreachable)?;
     let mut start = as_outbound(identity, &view, &target.channel)?;
     let destination = Destination {

@@ -15,7 +15,7 @@ use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::attribute::origin::for_rules;
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
 use routing::channels::{
-    AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SUBJECT, SentMessage, provider_id,
+    AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SUBJECT, SentMessage, UNCONFIRMED, provider_id,
 };
 use routing::command::{Command, Reader, Value};
 use routing::event::ConversationView;
@@ -351,7 +351,7 @@ impl ChannelSender {
         let status = match result {
             SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
             SendResult::Rejected(why) => DeliveryStatus::Failed(why),
-            SendResult::Unknown(why) => DeliveryStatus::Failed(format!("it may have been sent: {why}")),
+            SendResult::Unknown(why) => DeliveryStatus::Failed(format!("{UNCONFIRMED}{why}")),
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
             SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => DeliveryStatus::Failed(why),
             SendResult::AddressGone(why) => {
@@ -472,7 +472,7 @@ impl ChannelSender {
     pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
         for going in self.outbound_messages(event) {
             if going.external.is_some() || !self.is_taken(&going) {
-                let why = "it may have been sent: sending was interrupted by a node failure".to_owned();
+                let why = format!("{UNCONFIRMED}sending was interrupted by a node failure");
                 self.record_status(&going, DeliveryStatus::Failed(why)).await;
             }
         }

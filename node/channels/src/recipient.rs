@@ -9,7 +9,7 @@ use engine::query::customers::Profile;
 use engine::service::addresses::{ChannelDrivers, Destination, Recipient, generated_customer_id};
 use engine::service::commands::Start;
 use engine::service::request_key::RequestKey;
-use engine::service::scope::may_verify_addresses;
+use engine::service::scope::{check_contact, may_verify_addresses};
 use engine::{AppState, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
@@ -18,7 +18,7 @@ use protocol::frames::web_chat;
 use routing::channels::{ChannelAddress, EMAIL, RECIPIENT, SUBJECT};
 use routing::command::{Command, Value};
 use routing::contacts::ContactUpdate;
-use routing::ids::TenantId;
+use routing::ids::{Channel, CustomerId, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
 
@@ -44,6 +44,46 @@ impl ChannelDrivers for RegisteredDrivers {
         }
     }
 
+    async fn choose_customer(
+        &self,
+        state: &AppState,
+        by: &Identity,
+        channel: &Channel,
+        given: Option<CustomerId>,
+        to: &Destination,
+    ) -> Result<Option<CustomerId>, Problem> {
+        let Some(address) = to.address.as_deref().filter(|_| !to.external) else {
+            return Ok(given);
+        };
+        let (_, account) = choose_account(state, by.tenant, channel, to.account.as_deref()).await?;
+        let address = self.normalize_address(&account, address.trim().to_owned());
+        let generated = generated_customer_id(&channel.0, &address);
+        let channel = channel.clone();
+        let mut owner = None;
+        for contact in state
+            .query(by.tenant, query::ContactsByAddress { channel, address })
+            .await?
+        {
+            match check_contact(&*state.backend, by, &contact.customer).await {
+                Ok(()) => {}
+                Err(problem) if problem.status != 404 => return Err(problem),
+                Err(_) if contact.is_bare_address() => {}
+                Err(_) => continue,
+            }
+            owner = Some(contact.customer);
+            break;
+        }
+        let Some(given) = given else {
+            return Ok(owner.or(Some(generated)));
+        };
+        // A first attempt saves such an address to its own contact, which a retry must not mistake for a conflict.
+        let is_redirected = !registry::capabilities(&account).threaded
+            && (given.is_visitor() || given.is_unverified() || !may_verify_addresses(by));
+        Ok(owner
+            .filter(|owner| is_redirected && *owner == generated)
+            .or(Some(given)))
+    }
+
     async fn resolve_recipient(
         &self,
         state: &AppState,
@@ -61,7 +101,7 @@ impl ChannelDrivers for RegisteredDrivers {
         if to.external || (!is_explicit && (start.channel == web_chat() || is_callback)) {
             return Ok(None);
         }
-        let (name, account) = choose_account(state, tenant, start, to.account.as_deref()).await?;
+        let (name, account) = choose_account(state, tenant, &start.channel, to.account.as_deref()).await?;
         let config = registry::config(&account)?;
         let capabilities = config.capabilities();
         let profile = state.query(tenant, query::Contact(start.customer.clone())).await?;
@@ -144,10 +184,10 @@ impl ChannelDrivers for RegisteredDrivers {
 async fn choose_account(
     state: &AppState,
     tenant: TenantId,
-    start: &Start,
+    channel: &Channel,
     wanted: Option<&str>,
 ) -> Result<(String, ChannelAccount), Problem> {
-    let channel = &start.channel.0;
+    let channel = &channel.0;
     let resources = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let accounts = resources.into_iter().filter_map(|resource| {
         let account: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;

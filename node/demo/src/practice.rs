@@ -27,7 +27,7 @@ use crate::token_issuer::TokenIssuer;
 const CUSTOMERS: &str = include_str!("../../../ops/practice.toml");
 /// The sample tenant file. Unless another file is given, practice sessions copy their canned responses, tags and
 /// similar resources from it.
-const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
+const SAMPLE: &str = include_str!("../../../ops/sample-tenant.toml");
 const KID: &str = "practice";
 /// The name of the supervisor account that observes a practice session.
 const COACH: &str = "the coach";
@@ -122,7 +122,7 @@ pub struct Practice {
 fn file(options: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     let like = match &options.like {
         Some(like) => like.clone(),
-        None => TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?,
+        None => TenantFile::parse("ops/sample-tenant.toml", SAMPLE, [])?,
     };
     let elsewhere: BTreeSet<&str> = options
         .customers

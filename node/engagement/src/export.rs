@@ -339,7 +339,10 @@ impl ConversationExport {
                         reply_to.collect::<String>()
                     )
                 }
-                EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
+                EntryContent::Undelivered { of, why, unconfirmed } => match unconfirmed {
+                    true => format!("* message {of} may not have reached the customer: {why}"),
+                    false => format!("* message {of} did not reach the customer: {why}"),
+                },
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }

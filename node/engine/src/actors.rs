@@ -14,6 +14,7 @@
 //! restart with backoff and never cause a leadership transfer.
 
 pub mod agent;
+pub mod backlog;
 pub mod calendars;
 pub mod consumer;
 pub mod conversation;

@@ -302,6 +302,7 @@ queries! {
         Summarize: Plain -> RowSummary,
         SavedViews: Plain -> Vec<(routing::ids::ViewId, routing::saved_views::SavedView)>,
         InboxChanges: Plain -> InboxDelta,
+        ViewsOfContact: Plain -> Vec<(AgentId, routing::ids::ViewId)>,
     }
     leader {
         Explain -> RoutingExplanation,

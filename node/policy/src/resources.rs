@@ -24,8 +24,7 @@ mod bot;
 mod campaign;
 mod canned_response;
 mod channel;
-mod conversation_field;
-mod customer_field;
+mod custom_field;
 mod disposition;
 mod flow;
 mod integration;
@@ -54,8 +53,7 @@ pub use channel::{
     ChannelAccount, ChannelDriver, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService,
     ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
-pub use conversation_field::ConversationField;
-pub use customer_field::{CustomerField, FieldType};
+pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
     Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandoff, FlowHttpRequest, FlowOption, FlowStep,

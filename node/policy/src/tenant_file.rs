@@ -1,4 +1,4 @@
-//! Reads and writes tenant files, which describe a tenant's configuration in TOML. See `ops/demo-tenant.toml` for an
+//! Reads and writes tenant files, which describe a tenant's configuration in TOML. See `ops/sample-tenant.toml` for an
 //! example.
 //!
 //! A file refers to skills, queues, agents and calendars by name, and must declare everything that it refers to. All

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use routing::channels::UNCONFIRMED;
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
@@ -250,6 +251,9 @@ pub enum EntryContent {
         of: Seq,
         /// The reason for the failure, as reported by the channel's provider.
         why: String,
+        /// Whether the message may have been sent nevertheless, in which case sending it again can duplicate it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        unconfirmed: bool,
     },
     /// A third party outside the contact center, such as a courier, was added to or removed from the conversation.
     ExternalParticipant {
@@ -411,7 +415,8 @@ impl TranscriptEntry {
             },
             EntryKind::Undelivered { of, why } => EntryContent::Undelivered {
                 of: *of,
-                why: why.clone(),
+                why: why.replacen(UNCONFIRMED, "", 1),
+                unconfirmed: why.contains(UNCONFIRMED),
             },
             EntryKind::ExternalParticipant { name, joined } => EntryContent::ExternalParticipant {
                 name: name.clone(),
@@ -806,6 +811,10 @@ pub struct ConversationPage {
     /// Whether conversations may be missing, for example because the search index is being rebuilt.
     #[serde(default)]
     pub incomplete: bool,
+    /// Whether `text` matches more than 100 contacts. Only the 100 most recently active ones then
+    /// contribute their conversations. Matches in the conversations themselves are not limited.
+    #[serde(default)]
+    pub too_many_contacts: bool,
 }
 
 /// The body of a message, note or whisper.

@@ -165,6 +165,18 @@ pub fn queue_depth(tenant: &str, queue: &str, priority: u8, waiting: u64) {
         .set(waiting as f64);
 }
 
+/// Sets the number of a queue's waiting and offered conversations whose `mode` is `live` or `asynchronous`.
+pub fn queue_unassigned(tenant: &str, queue: &str, mode: &'static str, count: u64) {
+    gauge!("kaiwa_queue_unassigned", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "mode" => mode)
+        .set(count as f64);
+}
+
+/// Sets the age of the oldest unassigned asynchronous conversation in a queue.
+pub fn queue_backlog_age_seconds(tenant: &str, queue: &str, age: Duration) {
+    gauge!("kaiwa_queue_backlog_age_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
+        .set(age.as_secs_f64());
+}
+
 /// Sets the wait time of the oldest conversation in a queue.
 pub fn queue_oldest_wait_seconds(tenant: &str, queue: &str, wait: Duration) {
     gauge!("kaiwa_queue_oldest_wait_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())

@@ -367,6 +367,8 @@ impl CommandExecutor for InMemoryBackend {
         if !self.directory.lock().tenants.contains_key(&tenant) {
             return Err(EngineError::UnknownTenant);
         }
+        // As during a real commit, concurrent requests make progress meanwhile.
+        tokio::task::yield_now().await;
         let restorer = Restorer::of(&command);
         let submit = || std::future::ready(self.apply(tenant, key.clone(), command.clone()));
         let first = submit().await;

@@ -90,6 +90,9 @@ test("video, screen sharing and voice work with the widget through coturn", asyn
     await call("Video call");
     for (const video of [atAgent, atCustomer]) await expectMotion(video);
     await checkScreen(page, "video-call");
+    await ui.button("Minimize").click();
+    await expect(atAgent).toBeHidden();
+    await ui.button("Expand").click();
     await checkPage(site, "video-call-customer");
     await page.getByRole("link", { name: "Contacts", exact: true }).click();
     await expect(page.getByRole("heading", { name: "Contacts", exact: true })).toBeVisible();
@@ -116,6 +119,7 @@ test("video, screen sharing and voice work with the widget through coturn", asyn
     await call("Voice call");
     for (const media of [atAgent, atCustomer]) await expectTone(media, HERTZ);
     await ui.button("Mute").click();
+    await expect(panel.getByRole("status")).toHaveText("Muted");
     await expectTone(atCustomer, HERTZ, false);
     for (const { conversation } of (await mia.me()).conversations) await mia.close(conversation);
     await expectEnded();

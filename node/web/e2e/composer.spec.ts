@@ -112,6 +112,7 @@ test("B13: drafts survive a reload, but not signing out", async ({ workspace, mi
   await ui.tab("Note");
   await ui.pane.locator("input[type=file]").setInputFiles(label);
   await ui.keys.type("Check stock");
+  await expect(ui.pane.locator("[aria-busy=false]", { hasText: "label.txt" })).toBeVisible();
   await ui.page.reload();
   await expect(ui.editor("Note")).toHaveText("Check stock");
   await ui.button("Add note").click();
@@ -121,6 +122,7 @@ test("B13: drafts survive a reload, but not signing out", async ({ workspace, mi
 
   await ui.page.getByRole("button", { name: /^User menu/ }).click();
   await ui.page.getByRole("menuitem", { name: "Sign out" }).click();
+  await ui.page.getByRole("alertdialog").getByRole("button", { name: "Sign out" }).click();
   await ui.page.waitForURL(/sign-in/);
   expect(await ui.page.evaluate(() => JSON.stringify(localStorage))).not.toContain("Paula");
   await expect.poll(() => ui.page.evaluate(() => indexedDB.databases())).toEqual([]);
@@ -166,7 +168,7 @@ test("a reply reopens a conversation, and is kept if that fails", async ({ works
     route.fulfill({ status: 409, json: { code: "already_assigned" } }),
   );
   await ui.send("Too late");
-  await expect(ui.page.getByText("Your reply was not sent")).toBeVisible();
+  await expect(ui.page.getByText("Your message in the conversation with Paula Marsh was not sent")).toBeVisible();
   await expect(ui.editor()).toHaveText("Too late");
 });
 

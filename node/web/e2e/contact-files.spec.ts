@@ -58,7 +58,7 @@ test("a CSV import reports errors per row, resumes, and updates when repeated", 
   }).toPass();
   expect(await page.getByRole("row").count()).toBeLessThan(50);
   await page.getByRole("searchbox", { name: "Search contacts" }).fill("müller");
-  await expect(page.getByRole("row", { name: "Jörg Müller" })).toContainText("+4915123456789Teehaus Nord");
+  await expect(page.getByRole("row", { name: "Jörg Müller" })).toContainText("+49 1512 3456789Teehaus Nord");
 });
 
 test("an export escapes formulas, and importing it verifies nothing", async ({ workspace, sue, open }) => {

@@ -18,7 +18,7 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await workspace.email({ subject: "Cracked teapot", text: "The lid arrived in two pieces." });
   const page = await open(mia, "/contacts");
   await expect(page.getByRole("row", { name: "Ann Lee" })).toContainText("Unverified");
-  await expect(page.getByRole("row", { name: "山田 花子" })).toContainText("+819012345678");
+  await expect(page.getByRole("row", { name: "山田 花子" })).toContainText("+81 90 1234 5678");
   await checkScreen(page, "contacts");
 
   await page.getByRole("searchbox", { name: "Search contacts" }).fill("paula.mar");
@@ -33,14 +33,14 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await page.getByRole("button", { name: "Plan" }).click();
   await page.getByRole("option", { name: "Gold" }).click();
   await page.getByRole("button", { name: "Choose a company" }).click();
-  await page.getByRole("searchbox", { name: "Company" }).fill("Marsh Cafés");
+  await page.getByRole("combobox", { name: "Company" }).fill("Marsh Cafés");
   await page.getByRole("option", { name: "Create" }).click();
   await checkScreen(page, "contact-edit");
   await button(page, "Save").click();
   await expect(page.getByRole("dialog")).toBeHidden();
 
   await page.reload();
-  await expect(card(page)).toContainText(/Marsh-Ito.*Head buyer.*\+442079460958Unverified.*Marsh Cafés.*Gold/);
+  await expect(card(page)).toContainText(/Marsh-Ito.*Head buyer.*\+44 20 7946 0958Unverified.*Marsh Cafés.*Gold/);
   await expect(card(page).getByRole("img", { name: "Verified: Authenticated" })).toBeVisible();
   await expect(timeline(page)).toHaveText([/Cracked teapot.*two pieces/]);
   await expect(button(page, "More actions")).toBeHidden();
@@ -143,4 +143,20 @@ test("a contact is blocked, unblocked and erased", async ({ workspace, sue, open
   await expect(page.getByText("No contacts yet")).toBeVisible();
   await open(sue, "/contacts/ann.lee", { page });
   await expect(page.getByText("Contact not found")).toBeVisible();
+});
+
+test("a supervisor whose team limits their queues is not offered workspace-wide actions", async ({
+  workspace,
+  sue,
+  open,
+}) => {
+  await workspace.admin.put("/resources/team/Limited", { queues: [await workspace.queueId("Support")] });
+  await workspace.admin.put(`/agents/${await sue.id()}`, { name: sue.name, role: "supervisor", teams: ["Limited"] });
+  await expect.poll(() => sue.get("/v1/session")).toMatchObject({ all_queues: false });
+  const page = await open(sue, "/contacts");
+  await expect(button(page, "Export")).toBeVisible();
+  await expect(page.getByRole("button", { name: "Import" })).toHaveCount(0);
+  await page.getByRole("link", { name: "Companies" }).click();
+  await expect(page.getByRole("heading", { name: "Companies", exact: true })).toBeVisible();
+  await expect(button(page, "New company")).toBeHidden();
 });

@@ -153,7 +153,20 @@ test("start a conversation by email", async ({ workspace, mia, open }) => {
   await ui.dialog.getByRole("textbox", { name: "Subject" }).fill("Your repair");
   await ui.dialog.getByRole("textbox", { name: "Message" }).fill("Your kettle is ready.");
   await checkScreen(ui.page, "new-conversation");
+  // The first attempt takes effect, but its response is lost.
+  await ui.page.route(
+    "**/v1/conversations",
+    async (route) => {
+      await route.fetch();
+      await route.fulfill({ status: 504, headers: { "retry-after": "60" }, json: { code: "outcome_unknown" } });
+    },
+    { times: 1 },
+  );
+  await ui.dialog.getByRole("button", { name: "Send", exact: true }).click();
+  await expect(ui.dialog.getByRole("alert")).toBeVisible();
+  const retry = ui.page.waitForResponse("**/v1/conversations");
   await ui.submit("Send");
+  expect((await (await retry).json()).receipt.repeated).toBe(true);
   await expect(ui.log).toContainText("Your kettle is ready.");
   await expect(ui.pane.getByRole("heading")).toHaveText("kai@example.org");
   await workspace.mailbox.receive("kai@example.org", "Your kettle is ready.");
@@ -193,4 +206,47 @@ test("a long transcript follows its end, and keeps the reader's place", async ({
   await ui.button("New messages").click();
   await ui.page.setViewportSize({ width: 1440, height: 500 });
   await expect(ui.log.getByText("Still there?")).toBeInViewport();
+});
+
+test("malformed and unknown entries do not affect the others", async ({ workspace, mia, open, newPage }) => {
+  const author = { role: "customer" };
+  const changes: Record<string, object> = {
+    "no content": { content: null },
+    "no author": { content: { kind: "message", body: { text: "Hi" } } },
+    "no body": { content: { kind: "message", author } },
+    // These two fail only while they are rendered.
+    "no time": { at_ms: "never" },
+    "no change": { content: { kind: "updated", by: author } },
+    "newer kind": { content: { kind: "hologram", body: 7 } },
+  };
+  const chat = await workspace.chat("Ann Lee", "Before");
+  await mia.accept(chat.id);
+  const page = await newPage();
+  await page.routeWebSocket(/\/v1\/ws/, (socket) =>
+    socket.connectToServer().onMessage((text) => {
+      const frame = JSON.parse(String(text));
+      socket.send(JSON.stringify({ ...frame, ...changes[frame.content?.body?.text] }));
+    }),
+  );
+  const ui = conversationPane(await open(mia, chat.path, { page }));
+  await expect(ui.log).toContainText("Before");
+  for (const text of Object.keys(changes)) await chat.send(text);
+  await expect(ui.log.getByText("Conversation updated")).toBeVisible();
+  await expect(ui.log.getByText("This message cannot be displayed")).toHaveCount(5);
+  await ui.send("After");
+  await expect.poll(chat.messages).toContain("After");
+  await expect(ui.log.getByRole("article")).toContainText(["Before", "After"]);
+});
+
+test("a picker that scrolls is accessible by keyboard", async ({ workspace, mia, open }) => {
+  for (let index = 10; index < 25; index++) await workspace.admin.put(`/resources/tag/zone-${index}`, {});
+  const chat = await workspace.chat("Ann Lee", "Hi");
+  await mia.accept(chat.id);
+  const { page, option, keys } = conversationPane(await open(mia, chat.path));
+  await page.getByRole("button", { name: "Add tag" }).click();
+  await expect(option("zone-24")).toBeAttached();
+  await expect(option("zone-24")).not.toBeInViewport();
+  await checkScreen(page, "long-picker", { sizes: [DESKTOP] });
+  await keys.press("ArrowUp");
+  await expect(option("zone-24")).toBeInViewport();
 });

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
-import type { WebSocketRoute } from "@playwright/test";
-import { checkScreen, expect, type KaiwaNode, type Page, test, waitFor } from "./support";
+import { checkScreen, expect, type KaiwaNode, test, waitFor } from "./support";
 import { agentControls } from "./support/agent";
 import { CustomerChat } from "./support/chat";
+import { unreliableNetwork } from "./support/network";
 
 const LATENCY_MAX_MS = 3000;
 const MESSAGES_PER_ROUND = 20;
@@ -17,24 +17,6 @@ function recordArrivals(element: Element) {
     for (const marker of element.textContent?.match(/«\w+-\d+»/g) ?? []) arrivals[marker] ??= Date.now();
   }).observe(element, { childList: true, subtree: true, characterData: true });
   return arrivals;
-}
-
-/** Proxies a page's WebSockets, so that a test can lose the server's frames or refuse connections. */
-async function unreliableNetwork(page: Page) {
-  const sockets: WebSocketRoute[] = [];
-  const network = {
-    state: "up" as "up" | "losing responses" | "down",
-    async cut() {
-      network.state = "down";
-      for (const socket of sockets.splice(0)) await socket.close();
-    },
-  };
-  await page.routeWebSocket(/\/v1\/ws/, (socket) => {
-    if (network.state !== "up") return socket.close();
-    sockets.push(socket);
-    socket.connectToServer().onMessage((frame) => network.state === "up" && socket.send(frame));
-  });
-  return network;
 }
 
 test("unsent messages survive a reload, and a rejected one can be retried", async ({
@@ -134,8 +116,11 @@ test.describe("three nodes", () => {
       await agent.send("Our prices");
       const files = async () => (await mia.entries(chat.id)).filter(({ content }) => content.kind === "file");
       await expect.poll(files, { timeout: 60_000 }).toMatchObject([{ content: { bytes: buffer.length } }]);
+      await expect(agent.button("Send")).toBeDisabled();
       await agent.button(/^User menu/).click();
       await page.getByRole("menuitem", { name: "Sign out" }).click();
+      const warning = page.getByRole("alertdialog", { name: "Sign out during a chat?" });
+      await warning.getByRole("button", { name: "Sign out" }).click();
       await expect(page).toHaveURL(/\/sign-in/);
       expect((await page.request.get(`${workspace.url}/v1/session`)).status()).toBe(401);
     });
@@ -168,7 +153,7 @@ test.describe("three nodes", () => {
       await waitFor(`the pages to leave node ${node.id}`, async () => (await connections(node)) === 0);
     }
     await expect.poll(() => connections(joined)).toBe(2);
-    // Restarting ends the drain. A shard whose replicas are all draining can be left without a leader.
+    // Restarting ends the drain, as in a rolling upgrade.
     for (const node of originals) {
       await node.kill();
       await node.start("/livez");

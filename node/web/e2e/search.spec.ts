@@ -73,7 +73,13 @@ test("B11: Enter in the command menu does not end a chat", async ({ workspace, m
   await page.keyboard.press("Enter");
   await expect(confirmation).toBeHidden();
   await run("close");
-  await expect(page).toHaveURL(/\/search\?text=close$/);
+  await expect(confirmation.getByRole("button", { name: "Cancel" })).toBeFocused();
+  await page.keyboard.press("Enter");
+  await expect(confirmation).toBeHidden();
+  await run("priority high");
+  await expect.poll(async () => (await mia.conversation(chat.id)).priority).toBe(7);
+  await run("teapot");
+  await expect(page).toHaveURL(/\/search\?text=teapot$/);
   expect((await mia.conversation(chat.id)).status).toBe("open");
 
   await run("Ann Lee");

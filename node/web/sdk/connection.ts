@@ -1,4 +1,5 @@
 import { Emitter } from "./emitter";
+import { checkEntry } from "./entries";
 import { ApiError } from "./errors";
 import { randomId } from "./instance";
 import type { NodePool } from "./nodes";
@@ -50,7 +51,7 @@ export class Connection {
       instance: this.outbox.instance,
       resume: { conversations: this.transcripts.cursors(), agent_seq: this.#agentSeq },
     }));
-    this.#socket.frames.subscribe((frame) => this.#receive(frame));
+    this.#socket.frames.subscribe((frame) => this.#receive(frame.type === "entry" ? checkEntry(frame) : frame));
     this.statusChanged = this.#socket.statusChanged;
     this.statusChanged.subscribe((status, error) => {
       this.outbox.setOnline(status === "connected");

@@ -73,6 +73,19 @@ test("does not upload a file again when the final response is lost", async () =>
   expect(requests.map(({ method }) => method)).toEqual(["POST", "PATCH", "PATCH", "HEAD"]);
 });
 
+test("continues an earlier upload, and starts over only if it is gone", async () => {
+  const at = (offset: number) => ok({}, { "upload-offset": String(offset) });
+  const gone = () => problem(404, "unknown_file");
+  async function methods(...responses: Parameters<typeof setup>[0]) {
+    const { http, requests } = setup(responses);
+    await upload(http, "c", new File(["abc"], "a.txt"), { resume: "/v1/files/f" });
+    return requests.map(({ method }) => method).join(" ");
+  }
+  expect(await methods(at(1), at(3))).toBe("HEAD PATCH");
+  expect(await methods(gone(), at(3))).toBe("HEAD HEAD");
+  expect(await methods(gone(), gone(), ok({}, { location: "/v1/files/g" }), at(3))).toBe("HEAD HEAD POST PATCH");
+});
+
 test("a session outlasts its home node, and can be ended on another", async () => {
   const { nodes, requests } = setup([ok({ agent: "mia" }), ok({ token: "t" }), DOWN, DOWN, DOWN, ok()]);
   const [session, ended] = [new StaffSession(nodes), vi.fn()];

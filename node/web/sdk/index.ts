@@ -1,8 +1,9 @@
 export { Connection, type ConnectionOptions } from "./connection";
 export { Emitter } from "./emitter";
+export { checkEntry, isMalformed } from "./entries";
 export { ApiError } from "./errors";
 export { HttpClient, unwrap } from "./http";
-export { randomId } from "./instance";
+export { activeInstances, randomId } from "./instance";
 export { NodePool } from "./nodes";
 export type { PendingCommand } from "./outbox";
 export { isSessionRefusal, StaffSession } from "./session";

@@ -1,3 +1,5 @@
+const LOCK_PREFIX = "kaiwa:instance:";
+
 /** Returns a random integer below 2^53. */
 export function randomId(): number {
   const [high = 0, low = 0] = crypto.getRandomValues(new Uint32Array(2));
@@ -17,7 +19,15 @@ export async function claimInstance(instance: number): Promise<(() => void) | un
   const signal = AbortSignal.timeout(isReload ? 5000 : 700);
   return new Promise((resolve) => {
     navigator.locks
-      .request(`kaiwa:instance:${instance}`, { signal }, () => new Promise<void>((release) => resolve(release)))
+      .request(LOCK_PREFIX + instance, { signal }, () => new Promise<void>((release) => resolve(release)))
       .catch(() => resolve(undefined));
   });
+}
+
+/** Returns the instances that open pages have claimed, or `undefined` if the browser cannot tell. */
+export async function activeInstances(): Promise<Set<number> | undefined> {
+  const locks = await globalThis.navigator?.locks?.query().catch(() => undefined);
+  const instanceOf = ({ name }: LockInfo) =>
+    name?.startsWith(LOCK_PREFIX) ? Number(name.slice(LOCK_PREFIX.length)) : [];
+  return locks && new Set(locks.held?.flatMap(instanceOf));
 }

@@ -101,6 +101,12 @@ export class Outbox {
     }
   }
 
+  /** Stops sending a command, which fails with `canceled`. If it was already transmitted, it may still be applied. */
+  cancel(id: string): void {
+    const pending = this.pending.find((other) => other.id === id);
+    if (pending) this.#settle(pending, new ApiError({ code: "canceled" }));
+  }
+
   /** Fails all unanswered commands. */
   abandon(error: ApiError): void {
     for (const pending of this.pending) this.#settle(pending, error);

@@ -11,7 +11,37 @@ export interface UploadOptions {
   private?: boolean;
   /** Called with the stored fraction of the file, from 0 to 1. */
   onProgress?(fraction: number): void;
+  /** Receives the path of a new upload, and is awaited before any content is sent. Store the path for `resume`. */
+  onCreated?(path: string): unknown;
+  /** The path of an earlier attempt to continue. If that attempt has posted the file, nothing is sent. */
+  resume?: string;
   signal?: AbortSignal;
+}
+
+async function create(http: HttpClient, conversation: string, file: File, options: UploadOptions): Promise<string> {
+  const { signal } = options;
+  const query = new URLSearchParams({ name: file.name, ...(options.private && { private: "true" }) });
+  const created = await http.fetch(`/v1/conversations/${conversation}/files?${query}`, {
+    method: "POST",
+    headers: { ...TUS, "upload-length": String(file.size) },
+    signal,
+  });
+  const path = created.headers.get("location");
+  if (!path) throw new ApiError({ detail: "the upload response has no Location header" });
+  await options.onCreated?.(path);
+  return path;
+}
+
+/** Returns the offset of an upload, or `undefined` if it has expired or was rejected. */
+async function storedBytes(http: HttpClient, path: string, signal?: AbortSignal): Promise<number | undefined> {
+  const head = () =>
+    http.fetch(path, { method: "HEAD", headers: TUS, signal }).catch((error) => {
+      if (error instanceof ApiError && error.status === 404) return undefined;
+      throw error;
+    });
+  // The first request also gets a 404 if it loses a race with the earlier attempt to finish the upload.
+  const response = (await head()) ?? (await head());
+  return response && Number(response.headers.get("upload-offset"));
 }
 
 /**
@@ -25,17 +55,13 @@ export async function upload(
   file: File,
   options: UploadOptions = {},
 ): Promise<string> {
-  const { signal } = options;
-  const query = new URLSearchParams({ name: file.name, ...(options.private && { private: "true" }) });
-  const created = await http.fetch(`/v1/conversations/${conversation}/files?${query}`, {
-    method: "POST",
-    headers: { ...TUS, "upload-length": String(file.size) },
-    signal,
-  });
-  const path = created.headers.get("location");
-  if (!path) throw new ApiError({ detail: "the upload response has no Location header" });
+  const { signal, resume } = options;
+  const resumedAt = resume ? await storedBytes(http, resume, signal) : undefined;
+  const path = resume && resumedAt !== undefined ? resume : await create(http, conversation, file, options);
+  const id = path.slice(path.lastIndexOf("/") + 1);
+  if (resumedAt === file.size) return id;
 
-  let [offset, stalls] = [0, 0];
+  let [offset, stalls] = [resumedAt ?? 0, 0];
   do {
     const headers = { ...TUS, "upload-offset": String(offset), "content-type": "application/offset+octet-stream" };
     const response = await http
@@ -50,5 +76,5 @@ export async function upload(
     offset = stored;
     options.onProgress?.(file.size ? offset / file.size : 1);
   } while (offset < file.size);
-  return path.slice(path.lastIndexOf("/") + 1);
+  return id;
 }

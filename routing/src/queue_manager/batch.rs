@@ -34,6 +34,7 @@ use super::choice::Choice;
 use super::hashing::IdMap;
 use super::index::{Index, SharedChannel};
 use crate::command::Explanation;
+use crate::factor::Factor;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 
@@ -114,7 +115,7 @@ impl Index {
         let explanations = rows.iter().zip(&matching).map(|(row, at)| match at {
             Some(_) if explained => {
                 let mut explanation = self.explanation(row.slot, &row.best, now_ms);
-                explanation.tie_break.push_str("; best overall match in a batch");
+                explanation.tie_break.extend(["; ", Factor::Batch.text()]);
                 explanation.batch = count as u8;
                 explanation.batch_gain = parts.next().unwrap_or(0);
                 explanation

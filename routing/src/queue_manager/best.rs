@@ -7,6 +7,7 @@ use super::index::{Index, Queue};
 use super::slab::NONE;
 use super::slowdown::{self, Slowdown};
 use super::waiting::{Class, Spec};
+use crate::factor::Factor;
 use crate::ids::{AgentId, Millis};
 use crate::settings::AssignmentMethod;
 
@@ -320,14 +321,14 @@ impl Spec {
 /// Returns the description of an assignment method that is used in routing explanations.
 pub(super) fn describe(choice: AssignmentMethod) -> &'static str {
     match choice {
-        AssignmentMethod::LongestIdle => "longest idle",
-        AssignmentMethod::LeastLoaded => "least loaded, then longest idle",
-        AssignmentMethod::MostSkilled => "most skilled, then longest idle",
-        AssignmentMethod::LeastSkilled => "least skilled, then longest idle",
-        AssignmentMethod::RoundRobin => "round robin",
-        AssignmentMethod::FixedOrder => "fixed order, then longest idle",
-        AssignmentMethod::WeightedRandom => "weighted random",
-        AssignmentMethod::FewestHandledToday => "fewest handled today, then longest idle",
-        AssignmentMethod::LeastSlowdown => "least slowdown, then fewest concurrent conversations, then longest idle",
+        AssignmentMethod::LongestIdle => Factor::LongestIdle.text(),
+        AssignmentMethod::LeastLoaded => Factor::LeastLoaded.text(),
+        AssignmentMethod::MostSkilled => Factor::MostSkilled.text(),
+        AssignmentMethod::LeastSkilled => Factor::LeastSkilled.text(),
+        AssignmentMethod::RoundRobin => Factor::RoundRobin.text(),
+        AssignmentMethod::FixedOrder => Factor::FixedOrder.text(),
+        AssignmentMethod::WeightedRandom => Factor::WeightedRandom.text(),
+        AssignmentMethod::FewestHandledToday => Factor::FewestHandledToday.text(),
+        AssignmentMethod::LeastSlowdown => Factor::LeastSlowdown.text(),
     }
 }

@@ -11,6 +11,7 @@ use super::slab::NONE;
 use super::wait_estimate::quantiles_of;
 use super::waiting::{Class, RecordedEstimate, Waiting};
 use crate::command::Explanation;
+use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::EXPLAINED_CANDIDATES;
 
@@ -152,13 +153,13 @@ impl Index {
     /// Describes the criteria that selected the queue, the conversation within the queue, and the agent.
     fn describe(&self, waiting: &Waiting, first: Option<&Rank>, class: &Class, queue: &Queue) -> String {
         let among_agents = if class.key.only.is_some() {
-            "preferred agent"
+            Factor::PreferredAgent.text()
         } else {
             best::describe(queue.choice)
         };
         let mut all = String::new();
         let in_vain = waiting.skipped_agent != NONE && first.is_none_or(|rank| rank.agent != waiting.skipped_agent);
-        let in_vain = in_vain.then_some("preferred agent unavailable");
+        let in_vain = in_vain.then_some(Factor::PreferredAgentUnavailable.text());
         for before in [
             in_vain,
             cross::describe(self.routing.cross_queue),

@@ -25,6 +25,7 @@ use std::sync::Arc;
 
 use super::index::{Index, Queue};
 use super::order::{OrderInput, OrderKey};
+use crate::factor::Factor;
 use crate::ids::Millis;
 use crate::settings::{CrossQueue, RoutingSettings};
 use crate::view::{QueueRates, stride};
@@ -189,11 +190,11 @@ fn age(place: &OrderInput) -> i128 {
 pub(super) fn describe(cross: CrossQueue) -> Option<&'static str> {
     match cross {
         CrossQueue::PriorityThenAge => None,
-        CrossQueue::StrictRank => Some("queue rank"),
-        CrossQueue::Weighted => Some("queue weight"),
-        CrossQueue::LongestWait => Some("longest wait across queues"),
-        CrossQueue::EarliestDeadline => Some("earliest deadline across queues"),
-        CrossQueue::FixedQueueRatio => Some("queue furthest above its target ratio"),
-        CrossQueue::GeneralizedCmu => Some("queue with the highest delay cost per handle time"),
+        CrossQueue::StrictRank => Some(Factor::QueueRank.text()),
+        CrossQueue::Weighted => Some(Factor::QueueWeight.text()),
+        CrossQueue::LongestWait => Some(Factor::LongestWaitAcrossQueues.text()),
+        CrossQueue::EarliestDeadline => Some(Factor::EarliestDeadlineAcrossQueues.text()),
+        CrossQueue::FixedQueueRatio => Some(Factor::QueueRatio.text()),
+        CrossQueue::GeneralizedCmu => Some(Factor::DelayCost.text()),
     }
 }

@@ -8,6 +8,7 @@
 //! sorted by age. Only the first conversations of the classes are compared when a decision is made
 //! ([`OrderKey::standing`]).
 
+use crate::factor::Factor;
 use crate::ids::Millis;
 use crate::known_bugs;
 use crate::limits::{PRIORITIES, PRIORITY_MAX};
@@ -138,8 +139,8 @@ pub(super) fn is_common(order: &Order) -> bool {
 pub(super) fn describe(order: &Order) -> Option<&'static str> {
     match order {
         Order::StrictPriority | Order::LinearAging { .. } => None,
-        Order::AccumulatingPriority { .. } => Some("most accumulated priority credit"),
-        Order::EarliestDeadline { .. } => Some("earliest deadline"),
+        Order::AccumulatingPriority { .. } => Some(Factor::PriorityCredit.text()),
+        Order::EarliestDeadline { .. } => Some(Factor::EarliestDeadline.text()),
     }
 }
 

@@ -140,8 +140,8 @@ sums! {
         /// The total time from a customer's arrival to the first agent reply, in milliseconds. Time spent snoozed or
         /// waiting outside business hours is excluded.
         first_reply_ms,
-        /// The number of conversations that were closed, with any outcome. A reopened conversation counts again when it
-        /// is closed.
+        /// The number of conversations that were closed, except as spam or duplicates. A reopened conversation counts
+        /// again when it is closed, but a closure that staff undid does not count.
         closed,
         /// The number of conversations that were closed as resolved after an agent replied.
         resolved_by_agent,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::config::{business_hours, policy};
-use super::conversation::{asynchronous, escalate, eviction, resume, start, transfer_exclusion};
+use super::conversation::{asynchronous, escalate, eviction, ownership, resume, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
 use super::platform::outbox;
 use super::presence;
@@ -84,7 +84,7 @@ fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     if over_capacity != row.over_capacity {
         Arc::make_mut(row).over_capacity = over_capacity;
     }
-    if row.presence == Presence::Draining && !asynchronous::has_live_work(d, id) {
+    if row.presence == Presence::Draining && !ownership::has_live_work(d, id) {
         presence::set(d, id, Presence::Away(presence::DRAINED.to_owned()))?;
     }
     Ok(())

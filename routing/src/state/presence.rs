@@ -1,6 +1,6 @@
 //! Agent presence: signing in and out, status changes, disconnection and lease expiry.
 
-use super::conversation::{asynchronous, close, offer, participants, resume, snooze, start};
+use super::conversation::{close, offer, ownership, participants, resume, snooze, start};
 use super::draft::Draft;
 use super::rows::agent::presence_name;
 use super::rows::conversation::Stage;
@@ -177,12 +177,12 @@ fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Resu
     for id in held(d, agent) {
         participants::is_offline(d, id, agent)?;
         match d.conversation(id)?.stage {
-            _ if asynchronous::keeps_assignee(d, d.conversation(id)?) => {}
+            _ if ownership::keeps_assignee(d, d.conversation(id)?) => {}
             Stage::Assigned { agent: owner, .. } if owner == agent => lose(d, id, &reason)?,
             Stage::WrapUp { agent: owner, .. } if owner == agent => close::end_wrap_up(d, id)?,
             _ => {}
         }
     }
-    debug_assert!(!asynchronous::has_live_work(d, agent));
+    debug_assert!(!ownership::has_live_work(d, agent));
     Ok(())
 }

@@ -13,6 +13,7 @@ mod past;
 mod repeats;
 mod summary;
 mod tally;
+mod undo;
 mod visit;
 mod waits;
 
@@ -25,6 +26,7 @@ pub(crate) use meter::Meter;
 pub(crate) use past::measure_past;
 pub(crate) use repeats::count_repeats;
 pub use summary::ConversationSummary;
+pub(crate) use undo::Closure;
 pub(crate) use waits::PackedWaits;
 
 use super::draft::{Changes, Draft};
@@ -154,8 +156,12 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
     for id in moved {
         let before = conversations.get(&id).map(|row| &**row);
         let mut row = after.get_mut(&id).and_then(Option::as_mut).map(Arc::make_mut);
-        fold.visit(before, row.as_deref_mut());
-        fold.leg(before, row.as_deref_mut());
+        let handled = fold.leg(before, row.as_deref_mut());
+        let is_undo = match (before, row.as_deref_mut()) {
+            (Some(before), Some(row)) => fold.track_closure(before, row, handled),
+            _ => false,
+        };
+        fold.visit(before, row.as_deref_mut(), is_undo);
         fold.tally(before, row);
         fold.hold(before, after.get(&id).and_then(Option::as_deref));
     }

@@ -26,6 +26,7 @@ pub(crate) enum Part {
     /// Updates a conversation: (conversation, status, assignee, other fields).
     Update(u8, u8, Option<u8>, u8),
     Merge(u8, u8),
+    SetDisabled(u8, bool),
 }
 
 pub(super) fn part() -> impl Strategy<Value = Part> {
@@ -43,6 +44,7 @@ pub(super) fn part() -> impl Strategy<Value = Part> {
         1 => (any(), 1..6u8).prop_map(|(c, rating)| Part::Rate(c, rating)),
         12 => (any(), any(), prop::option::of(any()), any()).prop_map(|(c, s, a, rest)| Part::Update(c, s, a, rest)),
         2 => (any(), any()).prop_map(|(c, source)| Part::Merge(c, source)),
+        1 => (any(), prop::bool::ANY).prop_map(|(a, disabled)| Part::SetDisabled(a, disabled)),
     ]
 }
 
@@ -79,6 +81,10 @@ impl Part {
                 conversation: pick(tenant, *c, &[])?.conversation,
                 source: pick(tenant, *source, &[])?.conversation,
                 editor: editor(),
+            },
+            Self::SetDisabled(a, disabled) => Command::SetAgentDisabled {
+                agent: agent(*a),
+                disabled: *disabled,
             },
             Self::Invite(c, a, confer) => {
                 let (conversation, by, epoch) = hold(pick(tenant, *c, &owned)?)?;

@@ -118,7 +118,8 @@ pub(super) fn triage() -> impl Strategy<Value = Command> {
             editor,
         }
     });
-    prop_oneof![4 => update, 1 => merge].boxed()
+    let disable = (agent(), any::<bool>()).prop_map(|(agent, disabled)| Command::SetAgentDisabled { agent, disabled });
+    prop_oneof![8 => update, 2 => merge, 1 => disable].boxed()
 }
 
 fn role() -> impl Strategy<Value = Role> {

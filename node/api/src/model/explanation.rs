@@ -2,6 +2,7 @@
 
 use engine::query::RoutingExplanation;
 use routing::command::Explanation;
+use routing::factor::Factor;
 use routing::ids::AgentId;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -17,8 +18,10 @@ pub struct Decision {
     pub removed: Vec<FilteredAgents>,
     /// The highest-scoring candidates, best first.
     pub best: Vec<Candidate>,
-    /// The criterion that decided among the best candidates, such as `longest idle`.
+    /// The criterion that decided among the best candidates, in English, such as `longest idle`.
     pub tie_break: String,
+    /// The reasons in `tie_break`, as stable codes.
+    pub factors: Vec<DecisionFactor>,
     /// The wait estimate made when the conversation entered the queue, as `[median, 90th percentile]` in milliseconds.
     /// `null` if there was no estimate.
     pub estimate_ms: Option<[u64; 2]>,
@@ -28,6 +31,16 @@ pub struct Decision {
     /// The routing score gained by matching conversations to agents in a batch instead of one at a time. Each decision
     /// reports only its share of the batch's total gain.
     pub batch_gain: u32,
+}
+
+/// One reason for a routing decision.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct DecisionFactor {
+    /// The kind of reason. Later versions may add codes.
+    pub code: Factor,
+    /// The name of the person who acted for `manual` and transfers, the number of agents for `first_to_accept`, and
+    /// English text for `other`. Otherwise `null`.
+    pub value: Option<String>,
 }
 
 /// An eligibility filter and the number of agents that it excluded from a routing decision.
@@ -68,6 +81,13 @@ impl From<&Explanation> for Decision {
                 .map(|&(agent, score)| Candidate { agent, score })
                 .collect(),
             tie_break: explanation.tie_break.clone(),
+            factors: Factor::parse(&explanation.tie_break)
+                .into_iter()
+                .map(|(code, value)| DecisionFactor {
+                    code,
+                    value: value.map(str::to_owned),
+                })
+                .collect(),
             estimate_ms: explanation.estimate.map(|estimate| [estimate.p50_ms, estimate.p90_ms]),
             batch: explanation.batch,
             batch_gain: explanation.batch_gain,

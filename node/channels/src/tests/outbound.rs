@@ -1,6 +1,6 @@
 //! Tests of conversations that staff start on a channel, and of replies that cannot be delivered.
 
-use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
+use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, UNCONFIRMED, provider_id};
 use routing::command::Command;
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
@@ -327,4 +327,109 @@ async fn chat_continues_by_sms_in_the_same_conversation() {
     assert_eq!(uploaded.status(), 201);
     let last = contents(&rig, &id).await.len() as u64;
     assert_eq!(unsent(&rig, &id, last), None, "a private file is not sent");
+}
+
+#[tokio::test]
+async fn an_address_selects_the_customer_and_a_retry_sends_nothing() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    add_address(&rig, "liv", "sms", "+819011112222").await;
+    // An attempt that failed halfway leaves this behind.
+    add_address(&rig, "sms:+819011115555", "sms", "+819011115555").await;
+    for (token, given, digits, expected) in [
+        (supervisor(), None, 2222, "liv"),
+        (agent("aiko"), None, 3333, "sms:+819011113333"),
+        (agent("aiko"), Some("kai"), 4444, "sms:+819011114444"),
+        (agent("aiko"), None, 5555, "sms:+819011115555"),
+    ] {
+        let to = json!({"address": format!("090-1111-{digits}")});
+        let body = json!({"channel": "sms", "customer": given, "to": to, "message": {"text": "It is ready."}});
+        let mut ids = Vec::new();
+        for _ in 0..2 {
+            let mut request = TestNode::request("POST", "/v1/conversations", Some(&token), Some(body.to_string()));
+            request
+                .headers_mut()
+                .insert("idempotency-key", format!("{digits}-1").parse().unwrap());
+            let started = TestNode::send(&rig.public, request).await;
+            assert_eq!(started.json["conversation"]["customer"], expected, "{started:?}");
+            ids.push(id_of(started));
+        }
+        assert_eq!(ids[0], ids[1]);
+        let entries = contents(&rig, &ids[0]).await;
+        assert_eq!(entries.iter().filter(|entry| entry["kind"] == "message").count(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_typed_number_is_normalized_but_not_verified_on_a_channel_change() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    add_gateway(&rig, "sms").await;
+    let (id, _) = rig.assigned_conversation().await;
+    let path = format!("/v1/conversations/{id}");
+    let typed = json!({"attributes": {"phone": "090-1234-5678"}});
+    rig.call("PATCH", &format!("{path}/attributes"), &customer("ann"), typed)
+        .await
+        .ok();
+    let listed = rig.get(&format!("{path}/channels"), &aiko).await.ok();
+    assert_eq!(listed["channels"][0]["address"], "+819012345678");
+    let by_sms = json!({"account": "gateway", "address": "090 1234 5678"});
+    rig.post(&format!("{path}/channel"), &aiko, by_sms).await.ok();
+
+    gateway_calls(&rig, "id=1&from=819012345678&text=Thanks").await;
+    assert_eq!(contents(&rig, &id).await.last().unwrap()["body"]["text"], "Thanks");
+    assert_eq!(rig.get(&path, &customer("ann")).await.problem().0, 404);
+    assert_eq!(
+        rig.get("/v1/contacts/ann", &supervisor()).await.ok()["addresses"],
+        json!([])
+    );
+}
+
+#[tokio::test]
+async fn messages_stay_with_their_customer_after_a_cross_customer_merge() {
+    let (rig, sue) = (crate::tests::rig().await, supervisor());
+    add_gateway(&rig, "sms").await;
+    let target = id_of(start(&rig, "sms", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
+    let source = id_of(start(&rig, "sms", "liv", json!({"to": {"address": "090-1111-2222"}})).await);
+    rig.post(
+        &format!("/v1/conversations/{target}/merge"),
+        &sue,
+        json!({"source": source}),
+    )
+    .await
+    .ok();
+    gateway_calls(&rig, "id=1&from=819011112222&text=Confidential").await;
+
+    let open = rig.get("/v1/conversations?customer=liv&status=open", &sue).await.ok();
+    let own = open["conversations"][0]["conversation"].as_str().unwrap().to_owned();
+    for (id, has_message, route) in [
+        (target, false, "gateway +819012345678"),
+        (own, true, "gateway +819011112222"),
+    ] {
+        let entries = contents(&rig, &id).await;
+        assert_eq!(
+            entries.iter().any(|entry| entry["body"]["text"] == "Confidential"),
+            has_message
+        );
+        let reply = json!({"body": {"text": "Noted."}});
+        let sent = rig
+            .post(&format!("/v1/conversations/{id}/messages"), &sue, reply)
+            .await
+            .ok();
+        assert_eq!(unsent(&rig, &id, sent["seq"].as_u64().unwrap()).as_deref(), Some(route));
+    }
+}
+
+#[tokio::test]
+async fn an_unknown_outcome_is_reported_as_unconfirmed() {
+    let rig = crate::tests::rig().await;
+    add_gateway(&rig, "sms").await;
+    let id = id_of(start(&rig, "sms", "guest", json!({"to": {"address": "090-1234-5678"}})).await);
+    let sent = SentMessage::Entry {
+        conversation: id.parse().unwrap(),
+        seq: 1,
+    };
+    let status = DeliveryStatus::Failed(format!("{UNCONFIRMED}timed out"));
+    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status });
+    let failure = json!({"kind": "undelivered", "of": 1, "why": "timed out", "unconfirmed": true});
+    assert_eq!(contents(&rig, &id).await.last(), Some(&failure));
 }

@@ -251,6 +251,11 @@ impl QueueManager {
         let tenant = self.leader.tenant_name(self.tenant);
         if let Some(kpis) = &kpis {
             crate::actors::telemetry::report_kpis(&tenant, kpis);
+            for (queue, name) in &names {
+                if let Some(stored) = self.leader.state.read().tenant(self.tenant) {
+                    crate::actors::backlog::Backlog::of(stored, *queue).report(&tenant, name, now_ms);
+                }
+            }
         }
         for metrics in state.decider.queue_metrics() {
             if let Some(name) = names.get(&metrics.queue) {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{ConversationId, TenantId};
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -50,7 +51,11 @@ fn load(
         return Ok(Loaded::TooLarge(used));
     }
     let page = page_info(page, used - found.len(), has_damage);
-    Ok(Loaded::Page(FoundConversations { found, page }))
+    Ok(Loaded::Page(FoundConversations {
+        found,
+        page,
+        too_many_contacts: false,
+    }))
 }
 
 /// Answers a query from the conversations in memory, or returns `None` if it needs the index.
@@ -125,7 +130,10 @@ impl Indexer {
                 return Ok(found);
             }
         }
-        let needs_text = has_text || request.sort.key == SortKey::Updated || criteria.updated.is_set();
+        // Otherwise each refresh of the Resolved view would reindex every chat that has a new message.
+        let follows_messages =
+            request.sort.key == SortKey::Updated && criteria.statuses != [ConversationStatus::Resolved];
+        let needs_text = has_text || follows_messages || criteria.updated.is_set();
         let wanted = Coverage {
             metadata: feed,
             text: if needs_text { feed } else { 0 },
@@ -146,9 +154,10 @@ impl Indexer {
         let lacks_data = |progress: &Progress| progress.lacks_conversations;
         let was_incomplete = is_incomplete(&state, lacks_data);
         let reads_contacts = request.reader.is_some_and(|reader| reader.reads_contacts);
-        query.alternatives = self
+        let (alternatives, too_many_contacts) = self
             .alternatives(source, tenant, (index, &state), &query.text, reads_contacts)
             .await?;
+        query.alternatives = alternatives;
         loop {
             let turn = self.queries.acquire().await;
             let page = index.search_conversations(tenant, &query).await;
@@ -162,6 +171,7 @@ impl Indexer {
                 .await?
             {
                 Loaded::Page(mut found) => {
+                    found.too_many_contacts = too_many_contacts;
                     found.page.incomplete |= was_incomplete || is_incomplete(&state, lacks_data);
                     return Ok(found);
                 }
@@ -172,6 +182,8 @@ impl Indexer {
 
     /// Returns [`Query::alternatives`] that let words match a conversation's number or contact. Joining contacts at
     /// query time means that editing one never reindexes its archived conversations.
+    ///
+    /// Also returns whether contacts were left out because more than [`CONTACTS_MAX`] match.
     pub(super) async fn alternatives(
         &self,
         source: &impl ReplicaSource,
@@ -179,7 +191,7 @@ impl Indexer {
         (index, state): (&dyn SearchIndex, &TenantIndex),
         text: &TextQuery,
         reads_contacts: bool,
-    ) -> Result<Vec<Filter>, EngineError> {
+    ) -> Result<(Vec<Filter>, bool), EngineError> {
         let of_contacts = |text: TextQuery| async move {
             let sort = Sort {
                 key: SortKey::Updated,
@@ -188,29 +200,34 @@ impl Indexer {
             let query = Query {
                 text,
                 sort,
-                limit: CONTACTS_MAX,
+                limit: CONTACTS_MAX + 1,
                 ..Query::default()
             };
             let _turn = self.queries.acquire().await;
             let page = index.search_contacts(tenant, &query).await;
             let ids = page.map_err(|error| query_error(state, &error))?.items;
+            let has_more = ids.len() > CONTACTS_MAX;
             let filters = source.read(tenant, move |replica| {
                 ids.iter()
+                    .take(CONTACTS_MAX)
                     .map(|id| filter::of_contact(replica, id))
                     .collect::<Result<Vec<_>, _>>()
             });
-            filters.await
+            filters.await.map(|filters| (filters, has_more))
         };
         let clauses = text.clauses();
-        let of_whole_text = match reads_contacts && !clauses.is_empty() {
+        let (of_whole_text, mut is_truncated) = match reads_contacts && !clauses.is_empty() {
             true => of_contacts(text.clone()).await?,
-            false => Vec::new(),
+            false => (Vec::new(), false),
         };
         let mut alternatives = Vec::new();
         for clause in clauses {
             let mut any = of_whole_text.clone();
             if reads_contacts && (2..=CONTACT_WORDS_MAX).contains(&clauses.len()) {
-                any.extend(of_contacts(TextQuery::from_clause(clause.clone())).await?);
+                let (of_word, has_more) = of_contacts(TextQuery::from_clause(clause.clone())).await?;
+                any.extend(of_word);
+                // A full name or address that finds its contact is specific enough, however common its parts are.
+                is_truncated |= has_more && of_whole_text.is_empty();
             }
             if let [word] = clause.tokens()
                 && clauses.len() == 1
@@ -220,6 +237,6 @@ impl Indexer {
             }
             alternatives.push(Filter::Or(any));
         }
-        Ok(alternatives)
+        Ok((alternatives, is_truncated))
     }
 }

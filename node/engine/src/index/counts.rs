@@ -104,7 +104,9 @@ impl Indexer {
             let (index, state) = self.wait_for(source, tenant, wanted).await?;
             for (position, mut query) in queries {
                 let alternatives = self.alternatives(source, tenant, (index, &state), &query.text, reads_contacts);
-                let Ok(alternatives) = alternatives.await else { continue };
+                let Ok((alternatives, _)) = alternatives.await else {
+                    continue;
+                };
                 query.alternatives = alternatives;
                 let _turn = self.queries.acquire().await;
                 let page = index.search_conversations(tenant, &query).await;

@@ -82,6 +82,17 @@ impl Profile {
         self.text(NAME).filter(|name| !name.is_empty()).or_else(provided)
     }
 
+    /// Returns whether the contact holds only the address in its ID, as after a failed attempt to write to it.
+    pub fn is_bare_address(&self) -> bool {
+        let mut addresses = self.addresses.keys();
+        self.customer.is_address()
+            && addresses.all(|(channel, address)| self.customer == CustomerId::of_address(&channel.0, address))
+            && self.last_conversation_at_ms.is_none()
+            && self.others.is_empty()
+            && self.fields.is_empty()
+            && self.provided.is_empty()
+    }
+
     /// Returns the addresses on one channel.
     pub fn addresses_on<'a>(&'a self, channel: &'a str) -> impl Iterator<Item = &'a str> {
         let all = self.addresses.keys().filter(move |(of, _)| of.0 == channel);
@@ -520,14 +531,19 @@ impl CustomerRows<'_> {
         page_read(std::iter::from_fn(|| next().transpose()), limit)
     }
 
-    /// Returns the customer IDs that currently have this address.
+    /// Returns the customer IDs that currently have this address. Of several companies, only the first in the log has it.
     fn owners(&self, channel: &Channel, address: &str) -> io::Result<BTreeSet<CustomerId>> {
         let key = |index| address_key(self.tenant, self.decryptor.keys(), channel, address, index, 0);
-        let mut whose = BTreeSet::new();
+        let (mut whose, mut companies) = (BTreeSet::new(), Vec::<CustomerId>::new());
         self.each(ADDRESSES, (key(0), key(u64::MAX)), |fact| match fact.update {
+            ContactUpdate::Address { theirs, .. } if fact.customer.is_company() => match theirs {
+                true => companies.push(fact.customer),
+                false => companies.retain(|company| *company != fact.customer),
+            },
             ContactUpdate::Address { theirs: true, .. } => _ = whose.insert(fact.customer),
             _ => _ = whose.remove(&fact.customer),
         })?;
+        whose.extend(companies.into_iter().take(1));
         Ok(whose)
     }
 

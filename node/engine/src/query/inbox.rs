@@ -2,7 +2,7 @@
 
 use cluster::codec;
 use routing::feed::FeedItem;
-use routing::ids::{AgentId, ViewId};
+use routing::ids::{AgentId, CustomerId, ViewId};
 use routing::saved_views::SavedView;
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -24,6 +24,39 @@ impl SavedViews {
             let personal = self.0.into_iter().flat_map(|agent| tenant.saved_views(Some(agent)));
             let all = tenant.saved_views(None).chain(personal);
             all.map(|(id, view)| (id, view.clone())).collect()
+        })
+    }
+}
+
+/// Returns the shared and personal views that filter by a contact, each with an agent in whose name it can be deleted.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ViewsOfContact {
+    /// The contact's customer IDs, which are compared with the `customer` filter.
+    pub customers: Vec<CustomerId>,
+    /// Texts that identify the contact, which are sought as whole words in the `text` and `field` filters.
+    pub terms: Vec<String>,
+}
+
+impl ViewsOfContact {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<(AgentId, ViewId)>, EngineError> {
+        replica.with_tenant(|tenant| {
+            let mut found = Vec::new();
+            // A shared view has no owner, so it is listed with the first agent.
+            let mut shared = tenant.saved_views(None).fuse();
+            for agent in tenant.agents().map(|view| view.agent) {
+                let views = shared.by_ref().chain(tenant.saved_views(Some(agent)));
+                found.extend(views.filter(|(_, view)| self.matches(view)).map(|(id, _)| (agent, id)));
+            }
+            found
+        })
+    }
+
+    fn matches(&self, view: &SavedView) -> bool {
+        let words = |text: &str| format!(" {} ", text.to_lowercase().replace(['"', '*', ':', '\u{3000}'], " "));
+        view.filter.iter().any(|(name, value)| match name.as_str() {
+            "customer" => self.customers.iter().any(|id| id.0 == *value),
+            "text" | "field" => self.terms.iter().any(|term| words(value).contains(&words(term))),
+            _ => false,
         })
     }
 }

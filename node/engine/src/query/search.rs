@@ -206,6 +206,8 @@ pub struct FoundConversations {
     pub found: Vec<SearchHit>,
     /// The position and size of the result.
     pub page: PageInfo,
+    /// Whether the text matches more contacts than can contribute their conversations.
+    pub too_many_contacts: bool,
 }
 
 /// The output of [`SearchContacts`].

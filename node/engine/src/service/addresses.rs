@@ -175,6 +175,20 @@ pub trait ChannelDrivers: Send + Sync {
     /// Normalizes `address` to the format used by the account's inbound messages.
     fn normalize_address(&self, account: &ChannelAccount, address: String) -> String;
 
+    /// Returns the customer of a new conversation with `to.address`. Unless one is `given`, it is the contact that `by`
+    /// sees with that verified address, or else the address's own contact. Without an address, returns `given`.
+    ///
+    /// # Errors
+    /// Fails like [`Self::resolve_recipient`] if no channel account can be chosen.
+    async fn choose_customer(
+        &self,
+        state: &AppState,
+        by: &Identity,
+        channel: &Channel,
+        given: Option<CustomerId>,
+        to: &Destination,
+    ) -> Result<Option<CustomerId>, Problem>;
+
     /// Resolves the destination `to` of a new outbound conversation. Returns `None` if no channel account is needed:
     /// for a web chat, for a callback, or when `to.external` is set.
     ///

@@ -156,7 +156,7 @@ pub fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<Custom
         (None, None) => Err(Problem::invalid(
             "missing_field",
             "/customer",
-            "`customer` is required when staff start a conversation",
+            "`customer` is required when staff start a conversation without `to.address`",
         )),
         (None, Some(given)) if given.is_empty() || given.len() > CUSTOMER_MAX_BYTES => {
             let detail = format!("a customer ID must be 1 to {CUSTOMER_MAX_BYTES} bytes long");
@@ -187,10 +187,26 @@ pub async fn view(
     Ok(view)
 }
 
-/// Checks that the caller may read a conversation's transcript, and returns the conversation.
+/// Returns a conversation that the caller [may read](may_read). Use [`view`] before a change.
 ///
-/// An agent may also read a closed conversation if the agent is currently serving its
-/// customer and its queue. A read by a non-participant is first recorded in the audit log.
+/// # Errors
+/// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
+/// a query fails.
+pub async fn readable(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    conversation: ConversationId,
+) -> Result<ConversationView, Problem> {
+    permit(identity, Action::Read)?;
+    let view = core.query(identity.tenant, query::Conversation(conversation)).await?;
+    let view = view.ok_or_else(Problem::no_such_conversation)?;
+    match may_read(core, identity, &view).await? {
+        true => Ok(view),
+        false => Err(Problem::no_such_conversation()),
+    }
+}
+
+/// Like [`readable`], for reading the transcript. A read by a non-participant is first recorded in the audit log.
 ///
 /// # Errors
 /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
@@ -200,12 +216,7 @@ pub async fn authorize_read(
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
-    let view = match view(core, identity, conversation, Action::Read).await {
-        Err(problem) if problem.status == 404 => {
-            is_related_history(core, identity, conversation).await?.ok_or(problem)?
-        }
-        seen => seen?,
-    };
+    let view = readable(core, identity, conversation).await?;
     audit_view(core, identity, &view).await?;
     Ok(view)
 }
@@ -253,21 +264,26 @@ pub async fn audit_view(
     Ok(())
 }
 
-/// Returns the conversation if it is closed and the calling agent is currently serving its
-/// customer and its queue. Agents may read this history so that customers do not have to repeat themselves.
-async fn is_related_history(
+/// Returns whether the caller may read a conversation, whether they ask for it by ID or by number.
+///
+/// Staff may read the conversations that they see, and those merged into them. An agent may also read a closed
+/// conversation while serving its customer and its queue, so that customers do not have to repeat themselves.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn may_read(
     core: &dyn CommandExecutor,
     identity: &Identity,
-    conversation: ConversationId,
-) -> Result<Option<ConversationView>, Problem> {
-    let view = match core.query(identity.tenant, query::Conversation(conversation)).await? {
-        Some(view) if view.phase == Phase::Closed => view,
-        _ => return Ok(None),
-    };
-    let Some(reach) = search_scope(core, identity).await? else {
-        return Ok(None);
-    };
-    Ok(Some(view).filter(|view| reach.agent.is_some() && reach.has_history(view)))
+    view: &ConversationView,
+) -> Result<bool, Problem> {
+    if identity.may_see(view) || sees_merge_target(core, identity, view).await? {
+        return Ok(true);
+    }
+    if view.phase != Phase::Closed || identity.agent().is_none() {
+        return Ok(false);
+    }
+    let scope = search_scope(core, identity).await?;
+    Ok(scope.is_some_and(|scope| scope.has_history(view)))
 }
 
 /// Returns whether the caller is a member of staff who can see a conversation that `source` was merged into.

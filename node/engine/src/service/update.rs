@@ -196,7 +196,7 @@ async fn field_attributes(
         let value = value.map(Value::from);
         if let Some(value) = &value {
             let pointer = format!("/fields/{}", name.replace('~', "~0").replace('/', "~1"));
-            let Some(field) = state.resource::<ConversationField>(tenant, &name).await? else {
+            let Some(ConversationField(field)) = state.resource::<ConversationField>(tenant, &name).await? else {
                 let detail = format!("the conversation field `{name}` is not defined");
                 return Err(Problem::not_found("unknown_resource", detail).at(pointer));
             };

@@ -175,6 +175,7 @@ pub(super) async fn start_session(
         email: account.email.clone(),
         role: settings.role.clone(),
         permissions: identity.permissions.iter().collect(),
+        all_queues: identity.queues.is_all(),
         csrf_token: Some(verified.csrf_token()),
     }));
     response.headers_mut().insert(SET_COOKIE, header);

@@ -72,6 +72,8 @@ pub struct CurrentSession {
     pub role: String,
     /// What the caller may do.
     pub permissions: Vec<Permission>,
+    /// Whether the permissions apply to all queues. It is `false` if the person's teams limit them to some.
+    pub all_queues: bool,
     /// The value to send in `X-CSRF-Token` along with the session cookie, or `null` if the caller has no session.
     pub csrf_token: Option<String>,
 }
@@ -101,6 +103,7 @@ pub async fn current_session(State(state): State<AppState>, Caller(identity): Ca
         email: account.and_then(|account| account.email.clone()),
         role: settings.role.clone(),
         permissions: identity.permissions.iter().collect(),
+        all_queues: identity.queues.is_all(),
         csrf_token: session.transpose()?.map(|session| session.csrf_token()),
     };
     Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())

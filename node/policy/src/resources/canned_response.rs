@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use super::Resource;
 
 /// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
-/// them without a template engine, so keep this in sync with `answers` in `desk.js`.
+/// them without a template engine, so keep this in sync with `node/web/app/composer/canned.ts`.
 static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
 

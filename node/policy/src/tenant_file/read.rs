@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use routing::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use routing::ids::{AgentId, CalendarId, QueueId, SkillName};
 use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX};
 use routing::rejection::Rejection;
@@ -380,6 +381,10 @@ impl<'a> FileReader<'a> {
                 if seen.contains(&name) {
                     let wrong = format!("duplicate {} name {name:?}", kind.word);
                     self.wrong(item.at(["name"]), wrong, "names must be unique");
+                }
+                if kind.word == CONVERSATION_FIELD_KIND && name.len() > FIELD_NAME_MAX_BYTES {
+                    let right = format!("use at most {FIELD_NAME_MAX_BYTES} bytes");
+                    self.wrong(item.at(["name"]), "the name is too long", &right);
                 }
                 if kind.word == roles::ROLE_KIND && roles::BUILT_IN.contains(&name.as_str()) {
                     self.wrong(

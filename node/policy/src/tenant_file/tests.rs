@@ -1,15 +1,16 @@
 use routing::ids::{AgentId, CalendarId, QueueId};
 use routing::settings::{
-    AssignmentMethod, CrossQueue, EscalateAction, EscalateWhen, Membership, Order, ReturnWhenFull, WhenFull, WrapUp,
+    AbsentAssignee, AssignmentMethod, CrossQueue, EscalateAction, EscalateWhen, Membership, Order, ReturnWhenFull,
+    WhenFull, WrapUp,
 };
 
 use super::*;
 
-const DEMO: &str = include_str!("../../../../ops/demo-tenant.toml");
+const SAMPLE: &str = include_str!("../../../../ops/sample-tenant.toml");
 const NONE: [(String, String); 0] = [];
 
 fn demo() -> TenantFile {
-    TenantFile::parse("ops/demo-tenant.toml", DEMO, NONE).unwrap_or_else(|errors| panic!("{errors}"))
+    TenantFile::parse("ops/sample-tenant.toml", SAMPLE, NONE).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
 fn error_text(text: &str) -> String {
@@ -484,4 +485,30 @@ fn roles_and_teams_must_be_declared() {
                     team = [{ name = \"tokyo\", queues = [\"billing\"] }]";
     let plan = parse(declared).expect("the file is valid").standalone_plan();
     assert_eq!(plan.resources[1].1["queues"][0], QueueId(1).to_string());
+}
+
+#[test]
+fn the_absent_assignee_rule_is_read_as_documented() {
+    for (value, rule) in [
+        (r#""keep""#, AbsentAssignee::Keep),
+        (r#""requeue_on_reply""#, AbsentAssignee::RequeueOnReply),
+        (
+            r#"{ requeue_after = "3d" }"#,
+            AbsentAssignee::RequeueAfterMs(3 * 86_400_000),
+        ),
+    ] {
+        let text = format!("[tenant]\nname = \"t\"\n[[queue]]\nname = \"q\"\nabsent_assignee = {value}\n");
+        let file = TenantFile::parse("t", &text, NONE).unwrap();
+        assert_eq!(file.queues[0].absent_assignee, rule);
+    }
+}
+
+#[test]
+fn a_conversation_field_name_has_at_most_52_bytes() {
+    let text = |bytes: usize| {
+        let name = "x".repeat(bytes);
+        format!("[tenant]\nname = \"t\"\n[[queue]]\nname = \"q\"\n[[conversation_field]]\nname = \"{name}\"\n")
+    };
+    TenantFile::parse("t", &text(52), NONE).unwrap();
+    assert!(error_text(&text(53)).contains("use at most 52 bytes"));
 }

@@ -76,6 +76,14 @@ const fn histogram(name: &'static str, buckets: Option<&'static [f64]>, help: &'
 pub const METRICS: &[Metric] = &[
     expiring_gauge("kaiwa_queue_depth", "Waiting conversations, by priority."),
     expiring_gauge(
+        "kaiwa_queue_unassigned",
+        "Waiting and offered conversations, by mode: live, asynchronous. Any behind the oldest 10,000, or behind 100 live ones, count as live.",
+    ),
+    expiring_gauge(
+        "kaiwa_queue_backlog_age_seconds",
+        "Age of the oldest unassigned email or messaging conversation in the queue.",
+    ),
+    expiring_gauge(
         "kaiwa_queue_oldest_wait_seconds",
         "Wait time of the oldest conversation in the queue.",
     ),

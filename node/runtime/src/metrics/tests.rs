@@ -7,6 +7,8 @@ fn report_everything() {
     let ms = Duration::from_millis(3);
     http_request(&Method::GET, "/v1/conversations", StatusCode::OK, ms);
     queue_depth("acme", "sales", 5, 3);
+    queue_unassigned("acme", "sales", "live", 3);
+    queue_backlog_age_seconds("acme", "sales", ms);
     queue_oldest_wait_seconds("acme", "sales", ms);
     queue_eligible_free_slots("acme", "sales", 2);
     queue_agents("acme", "sales", "available", 4);

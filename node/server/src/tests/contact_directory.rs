@@ -263,3 +263,70 @@ async fn the_history_previews_only_readable_conversations() {
         assert_eq!(column(&page["conversations"], "/preview/text"), [preview]);
     }
 }
+
+#[tokio::test]
+async fn concurrent_requests_cannot_duplicate_a_company() {
+    let (rig, sue) = (rig().await, supervisor());
+    let race = async |method: &str, paths: [&str; 2], body: Value| {
+        let (first, second) = tokio::join!(
+            rig.call(method, paths[0], &sue, body.clone()),
+            rig.call(method, paths[1], &sue, body.clone())
+        );
+        let mut statuses = [first.status.as_u16(), second.status.as_u16()];
+        statuses.sort_unstable();
+        statuses
+    };
+    assert_eq!(
+        race("POST", ["/v1/companies"; 2], json!({ "name": "Acme" })).await,
+        [200, 409]
+    );
+    let rows = json!({ "rows": [{ "customer": "ann", "company": "Apex" }] });
+    assert_eq!(race("POST", ["/v1/contact-import"; 2], rows).await, [200, 200]);
+    assert_eq!(read(&rig, "/v1/contacts/ann").await["company"]["name"], "Apex");
+
+    let page = read(&rig, "/v1/companies").await;
+    let ids = column(&page["companies"], "/company");
+    assert_eq!(ids.len(), 2);
+    let [first, second] = [ids[0], ids[1]].map(|id| format!("/v1/companies/{id}"));
+    assert_eq!(
+        race("PATCH", [first.as_str(), second.as_str()], json!({ "name": "Zen" })).await,
+        [200, 409]
+    );
+    assert_ne!(read(&rig, &first).await["name"], read(&rig, &second).await["name"]);
+}
+
+#[tokio::test]
+async fn a_search_reports_that_too_many_contacts_match() {
+    let rig = rig().await;
+    for (numbers, expected) in [(0..100, false), (100..101, true)] {
+        let row = |number: u32| json!({ "customer": format!("c{number}"), "fields": { "name": "Lind" } });
+        let rows: Vec<Value> = numbers.map(row).collect();
+        write(&rig, "POST", "/v1/contact-import", json!({ "rows": rows })).await;
+        for path in ["/v1/search?text=lind", "/v1/conversations?text=lind%20refund"] {
+            assert_eq!(read(&rig, path).await["too_many_contacts"], expected, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn redaction_reaches_the_details_that_were_copied_to_the_contact() {
+    let rig = rig().await;
+    // Staff provide a verified value, which is stored apart from a customer's.
+    for (name, token) in [("ann", customer("ann")), ("bob", supervisor())] {
+        let address = "hidden@example.org";
+        let body = json!({ "customer": name, "attributes": { "email": address }, "message": { "text": address } });
+        let started = rig.post("/v1/conversations", &token, body).await.ok();
+        assert_eq!(read(&rig, "/v1/contacts?text=hidden").await["total"], 1);
+        let id = started["receipt"]["conversation"].as_str().unwrap();
+        write(
+            &rig,
+            "POST",
+            &format!("/v1/conversations/{id}/entries/1/redact"),
+            json!({}),
+        )
+        .await;
+        let contact = read(&rig, &format!("/v1/contacts/{name}")).await;
+        assert!(!contact.to_string().contains(address), "{contact}");
+        assert_eq!(read(&rig, "/v1/contacts?text=hidden").await["total"], 0);
+    }
+}

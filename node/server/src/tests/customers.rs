@@ -208,7 +208,12 @@ async fn assignee_can_read_the_customers_earlier_conversations() {
     let entries = format!("{first}/entries");
     let aiko = agent("aiko");
     assert_eq!(rig.get(&entries, &aiko).await.problem(), (404, "unknown_conversation"));
+    let by_number = "/v1/conversations?number=1";
+    assert_eq!(rig.get(&first, &aiko).await.problem().0, 404);
+    assert_eq!(rig.get(by_number, &aiko).await.ok()["total"], 0);
     rig.assigned_conversation().await;
+    assert_eq!(rig.get(&first, &aiko).await.ok()["number"], 1);
+    assert_eq!(rig.get(by_number, &aiko).await.ok()["total"], 1);
     let read = rig.get(&entries, &aiko).await.ok();
     assert!(!read["entries"].as_array().unwrap().is_empty());
     let note = json!({ "body": { "text": "x" } });

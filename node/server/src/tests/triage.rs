@@ -23,6 +23,22 @@ async fn patch(rig: &TestNode, id: &str, token: &str, update: Value) -> TestResp
 }
 
 #[tokio::test]
+async fn backlog_metrics_separate_unassigned_email_from_chats() {
+    let rig = crate::tests::rig().await;
+    let counts = || {
+        let state = rig.node.state.read();
+        let backlog = engine::actors::backlog::Backlog::of(state.tenant(OWN_TENANT).unwrap(), testing::QUEUE);
+        (backlog.live, backlog.asynchronous, backlog.oldest_since_ms.is_some())
+    };
+    let id = email(&rig, "eve").await;
+    assert_eq!(counts(), (0, 1, true));
+    rig.waiting_conversation().await;
+    assert_eq!(counts(), (1, 1, true));
+    patch(&rig, &id, &supervisor(), json!({"assignee": AIKO})).await.ok();
+    assert_eq!(counts(), (1, 0, false));
+}
+
+#[tokio::test]
 async fn members_triage_unassigned_email_but_not_chats() {
     let (rig, aiko, bert) = (crate::tests::rig().await, agent("aiko"), agent("bert"));
     let (id, chat) = (email(&rig, "eve").await, rig.waiting_conversation().await);
@@ -206,6 +222,7 @@ async fn a_merge_shares_the_source_with_staff_but_not_with_customers() {
     assert_eq!(merge(&supervisor()).await.problem(), (409, "wrong_state"));
 
     assert!(entries(&source, &aiko).await.text.contains("only for bob"));
+    assert_eq!(rig.get("/v1/conversations?number=2", &aiko).await.ok()["total"], 1);
     for (name, own, other) in [("ann", &target, &source), ("bob", &source, &target)] {
         let token = customer(name);
         assert_eq!(entries(other, &token).await.problem().0, 404);
@@ -247,4 +264,17 @@ async fn nothing_waits_for_a_disabled_agent() {
     for id in [&open, &resolved] {
         assert_eq!(rig.get(&path(id), &sue).await.ok()["phase"], "waiting");
     }
+}
+
+#[tokio::test]
+async fn every_conversation_field_that_can_be_defined_can_be_set() {
+    let rig = crate::tests::rig().await;
+    let too_long = rig.resource("conversation_field", &"x".repeat(53), json!({})).await;
+    assert_eq!(too_long.problem().1, "too_large");
+    let name = "x".repeat(52);
+    rig.resource("conversation_field", &name, json!({})).await.ok();
+    let id = email(&rig, "eve").await;
+    patch(&rig, &id, &supervisor(), json!({"fields": {name: "a"}}))
+        .await
+        .ok();
 }

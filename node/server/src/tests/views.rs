@@ -162,3 +162,41 @@ async fn saved_views_are_validated_and_limited() {
     }
     assert_eq!(save("View", json!({})).await.problem().1, "too_large");
 }
+
+#[tokio::test]
+async fn erasure_deletes_a_contacts_views_and_reports_the_blocks_that_stay() {
+    let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
+    let addresses = json!([{"channel": "email", "address": "nora@example.org"}]);
+    let details = json!({"fields": {"name": "Nora Lind"}, "add_addresses": addresses});
+    let created = rig.post("/v1/contacts", &sue, details).await.ok();
+    let id = created["customer"].as_str().unwrap();
+    for (token, name, filter) in [
+        (&sue, "shared", json!({"customer": id})),
+        (&aiko, "name", json!({"text": "\"nora lind\" refund"})),
+        (&aiko, "address", json!({"field": "email:Nora@example.org"})),
+        (&aiko, "other", json!({"text": "leonora@example.org"})),
+    ] {
+        let view = json!({"name": name, "filter": filter, "shared": name == "shared"});
+        rig.post("/v1/views", token, view).await.ok();
+    }
+    for (name, entry) in [
+        ("id", json!({"contact": id})),
+        ("address", json!({"email": "nora@example.org"})),
+        ("other", json!({"contact": "bob"})),
+    ] {
+        rig.resource("blocklist", name, entry).await.ok();
+    }
+
+    let erased = rig
+        .call("DELETE", &format!("/v1/contacts/{id}"), &sue, json!({}))
+        .await
+        .ok();
+    assert_eq!(erased["deleted_views"], 3);
+    assert_eq!(erased["kept_blocklist_entries"], json!(["address"]));
+    let left = saved(&rig, &aiko).await;
+    assert_eq!(json!([left[0][0], left[1]]), json!(["other", null]));
+    for (name, status) in [("id", 404), ("address", 200), ("other", 200)] {
+        let entry = format!("/v1/admin/tenants/{OWN_TENANT}/resources/blocklist/{name}");
+        assert_eq!(rig.admin("GET", &entry, None).await.status.as_u16(), status, "{name}");
+    }
+}

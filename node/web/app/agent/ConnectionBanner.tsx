@@ -1,9 +1,12 @@
 import { WifiOff } from "lucide-react";
 import { useEffect, useState } from "react";
-import { errorMessage, fallbackSignInUrl, useConnectionState } from "@/data";
+import { errorMessage, fallbackSignInUrl, getConnection, useConnectionState } from "@/data";
 import { t } from "@/i18n";
 import { Button, LinkButton, reloadWhenReachable, Spinner, useNow } from "@/ui";
 import styles from "./ConnectionBanner.module.css";
+
+const STALL_MS = 3000;
+const STALL_CHECK_MS = 500;
 
 /** Returns whether `condition` has been true for `ms`. */
 function useLasting(condition: boolean, ms: number): boolean {
@@ -16,11 +19,27 @@ function useLasting(condition: boolean, ms: number): boolean {
   return condition && hasLasted;
 }
 
-/** Reports a lost connection without moving the page. A failover that is too quick to notice shows nothing. */
+/** Returns whether a command has long been unanswered. A node without a leader keeps its sockets open. */
+function useStalled(): boolean {
+  const [isStalled, setStalled] = useState(false);
+  useEffect(() => {
+    let oldest = { id: "", since: 0 };
+    const timer = setInterval(() => {
+      const id = getConnection().outbox.pending[0]?.id ?? "";
+      if (id !== oldest.id) oldest = { id, since: performance.now() };
+      setStalled(id !== "" && performance.now() - oldest.since >= STALL_MS);
+    }, STALL_CHECK_MS);
+    return () => clearInterval(timer);
+  }, []);
+  return isStalled;
+}
+
+/** Reports a lost or stalled connection without moving the page. A failover that is too quick to notice shows nothing. */
 export function ConnectionBanner() {
   const { status, error } = useConnectionState();
-  const isNoticeable = useLasting(status !== "connected", status === "connecting" ? 3000 : 250);
-  const isLong = useLasting(status !== "connected", 6000);
+  const isDown = useStalled() || status !== "connected";
+  const isNoticeable = useLasting(isDown, status === "connecting" ? 3000 : 250);
+  const isLong = useLasting(isDown, 6000);
   useNow(30_000);
   const fallback = fallbackSignInUrl();
   return (

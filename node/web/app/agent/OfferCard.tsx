@@ -3,7 +3,18 @@ import { useEffect } from "react";
 import { Link } from "react-aria-components";
 import { api, customerName, type Offer, serverNow, unwrap, useCan, useConversation, useNames } from "@/data";
 import { t } from "@/i18n";
-import { Avatar, Button, ChannelIcon, channelLabel, formatClock, Kbd, RelativeTime, Skeleton, useNow } from "@/ui";
+import {
+  Avatar,
+  Button,
+  ChannelIcon,
+  channelLabel,
+  formatClock,
+  Identifier,
+  Kbd,
+  RelativeTime,
+  Skeleton,
+  useNow,
+} from "@/ui";
 import { notifyDesktop } from "./alerts";
 import styles from "./Offers.module.css";
 
@@ -24,7 +35,7 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
   const { data: conversation, isFetching } = useConversation(offer.conversation);
   const { agentName, queueName } = useNames();
   const known = conversation ?? (offer.kind === "offer" ? offer : undefined);
-  const name = known ? customerName(known) : t("agent.customer");
+  const name = conversation ? customerName(conversation) : t("agent.customer");
   const isCall = known?.channel === "voice";
   const reason =
     offer.kind === "offer"
@@ -47,14 +58,16 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
       <div className={styles.header}>
         <Avatar size="lg" name={name} channel={known?.channel} />
         <div role="alert" className={styles.who}>
-          <strong className="truncate">{name}</strong>
+          <strong className="truncate">
+            <Identifier>{name}</Identifier>
+          </strong>
           <span>{reason}</span>
         </div>
         <Countdown from={offer.at_ms} until={offer.deadline_ms} />
       </div>
       {!isCall && (
         <div className={styles.question}>
-          {question ?? (isFetching ? <Skeleton height={16} /> : t("agent.offer.noMessage"))}
+          {question ?? (isFetching ? <Skeleton height={16} /> : conversation && t("agent.offer.noMessage"))}
         </div>
       )}
       <div className={styles.actions}>

@@ -24,8 +24,10 @@ function toNotice({ agent_seq, at_ms, by, by_name, conversation, entry }: Schema
     ? customerName(getConversation(conversation.conversation) ?? conversation)
     : t("agent.customer");
   const content = entry?.content;
-  if (content?.kind === "undelivered")
-    return { ...common, kind: "undelivered", title: t("agent.notice.undelivered", { name }), detail: content.why };
+  if (content?.kind === "undelivered") {
+    const title = t(content.unconfirmed ? "agent.notice.unconfirmed" : "agent.notice.undelivered", { name });
+    return { ...common, kind: "undelivered", title, detail: content.why };
+  }
   const title =
     by === getSession().agent
       ? t("agent.notice.attention", { name })

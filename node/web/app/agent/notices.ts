@@ -2,18 +2,25 @@ import { Emitter, readStored, type ServerFrame, writeStored } from "@kaiwa/sdk";
 import { create } from "zustand";
 import {
   type AgentState,
+  api,
   conversationQuery,
   customerName,
   getConversation,
   getSession,
   onAgentFrame,
   queryClient,
+  serverNow,
   storageKey,
+  unwrap,
+  useAgentState,
 } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { isOwnChange } from "./ownChanges";
 
 const NOTICES_MAX = 50;
+/** How closely an assignment follows the end of a snooze that caused it. */
+const WAKE_MS = 5000;
+const WAKE_ENTRIES = 10;
 
 /** An item of the notification list. */
 export interface Notice {
@@ -57,9 +64,38 @@ export function markNoticesRead(matches: (notice: Notice) => boolean): void {
   save(notices.map((notice) => (matches(notice) ? { ...notice, isRead: true } : notice)));
 }
 
-function nameIn({ active, offers }: AgentState, id: string): string {
-  const known = getConversation(id) ?? active[id] ?? offers.find(({ conversation }) => conversation === id);
-  return known && "customer" in known ? customerName(known) : t("agent.customer");
+function nameIn({ active }: AgentState, id: string): string {
+  const known = getConversation(id) ?? active[id];
+  return known ? customerName(known) : t("agent.customer");
+}
+
+/** Notifies the user, who may have moved on to another conversation, that a draft is back in the composer. */
+export function reportNotSent(conversation: string, detail: string): void {
+  const at_ms = serverNow();
+  addNotice({
+    id: `unsent:${conversation}:${at_ms}`,
+    kind: "undelivered",
+    at_ms,
+    title: notSentTitle(conversation),
+    detail,
+    conversation,
+  });
+}
+
+export const notSentTitle = (conversation: string) =>
+  t("agent.notice.sendFailed", { name: nameIn(useAgentState.getState(), conversation) });
+
+/** Returns whether a snooze ended at `at_ms`, among the entries up to `lastSeq`. */
+async function wokeAt(conversation: string, lastSeq: number, at_ms: number): Promise<boolean> {
+  const params = { path: { conversation }, query: { after: Math.max(0, lastSeq - WAKE_ENTRIES) } };
+  const { entries } = await unwrap(api.GET("/v1/conversations/{conversation}/entries", { params }));
+  return entries.some(
+    ({ content, at_ms: at }) =>
+      Math.abs(at_ms - at) < WAKE_MS &&
+      "change" in content &&
+      content.change.field === "snoozed_until_ms" &&
+      !content.change.value,
+  );
 }
 
 /** The last offer that was accepted in any tab. Its assignment follows. */
@@ -80,7 +116,8 @@ async function report(frame: Extract<ServerFrame, { agent_seq: number }>, before
       before.offers.some((offer) => offer.conversation === conversation);
     if (wasOffered || isOwnChange(conversation)) return;
     const view = await queryClient.fetchQuery(conversationQuery(conversation)).catch(() => undefined);
-    add("assigned", t("agent.notice.assigned", { name: customerName(view ?? frame) }), {
+    const woke = view && (await wokeAt(conversation, view.last_seq, frame.at_ms).catch(() => false));
+    add("assigned", t(woke ? "agent.notice.woke" : "agent.notice.assigned", { name: customerName(view ?? frame) }), {
       conversation,
       detail: view?.subject ?? view?.preview?.text,
     });

@@ -3,10 +3,12 @@ import { useEffect } from "react";
 import { parseBody } from "@/conversation/body";
 import {
   customerName,
+  errorMessage,
   getConversation,
   onFrame,
   readCursor,
   serverNow,
+  type UnsentMessage,
   useAgentState,
   useTranscripts,
   useUnsent,
@@ -15,7 +17,7 @@ import { t } from "@/i18n";
 import { setTitleBadge, toast } from "@/ui";
 import { notifyDesktop, playSound } from "./alerts";
 import { syncMentions } from "./mentions";
-import { markNoticesRead, type Notice, noticeAdded, useNotices } from "./notices";
+import { markNoticesRead, type Notice, noticeAdded, notSentTitle, useNotices } from "./notices";
 import { trackOwnChanges } from "./ownChanges";
 import { setStatus } from "./status";
 
@@ -54,7 +56,11 @@ function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice
   } else if (serverNow() - at_ms > FRESH_MS) {
     return;
   } else if (kind !== "missed" && (kind !== "assigned" || getConversation(conversation ?? "")?.live)) {
-    toast(title, { action: conversation ? { label: t("agent.notice.open"), run } : undefined });
+    const show = kind === "undelivered" ? toast.error : toast;
+    show(title, {
+      description: kind === "undelivered" ? detail : undefined,
+      action: conversation ? { label: t("agent.notice.open"), run } : undefined,
+    });
   }
   playSound("chime");
   notifyDesktop(title, { tag: id, body: detail }, run);
@@ -71,12 +77,23 @@ function announceMessage(entry: TranscriptEntry, open: Open): void {
   notifyDesktop(customerName(getConversation(id) ?? conversation), { tag: id, body }, () => open(id));
 }
 
+/** The bell lists failed messages, and an open transcript shows its own. */
+function announceFailures(messages: UnsentMessage[], before: UnsentMessage[], open: Open): void {
+  for (const { id, conversation, state, error } of messages) {
+    if (state !== "failed" || !before.some((old) => old.id === id && old.state === "sending")) continue;
+    if (!document.hidden && location.pathname.endsWith(`/${getConversation(conversation)?.number}`)) continue;
+    const [title, detail] = [notSentTitle(conversation), errorMessage(error)];
+    announceNotice({ id, kind: "undelivered", at_ms: serverNow(), title, detail, conversation }, open);
+  }
+}
+
 /** Announces notifications and customers' messages, and counts the unread ones in the tab's title. Use it once. */
 export function useAttention(open: Open): void {
   useEffect(() => {
     const stops = [
       trackOwnChanges(),
       syncMentions(),
+      useUnsent.subscribe((messages, before) => announceFailures(messages, before, open)),
       noticeAdded.subscribe((notice) => announceNotice(notice, open)),
       onFrame((frame) => frame.type === "entry" && announceMessage(frame, open)),
       ...[useAgentState, useNotices, useTranscripts, useUnsent].map((store) => store.subscribe(updateTitle)),

@@ -1,9 +1,10 @@
 import { type Conversation, randomId } from "@kaiwa/sdk";
 import { Pause, Phone, Play, ScreenShare, Video } from "lucide-react";
+import { isPhoneCall } from "@/conversation/access";
 import { errorMessage, useAgentState, useResources } from "@/data";
 import { t } from "@/i18n";
 import { IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
-import { type ChatCallKind, isHandling, isOnHold, isPhoneCall, setFlag, useChatCalls } from "./state";
+import { type ChatCallKind, isHandling, isOnHold, setFlag, useChatCalls } from "./state";
 
 const KINDS = [
   ["voice", Phone],

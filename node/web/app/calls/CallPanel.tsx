@@ -1,10 +1,10 @@
-import { Maximize, Mic, MicOff, PhoneOff, ScreenShareOff } from "lucide-react";
+import { ChevronsDownUp, ChevronsUpDown, Maximize, Mic, MicOff, PhoneOff, ScreenShareOff } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { Link } from "react-aria-components";
 import { useStore } from "zustand";
 import { customerName, useConversation } from "@/data";
 import { t } from "@/i18n";
-import { Avatar, Banner, Button, formatClock, IconButton, ToggleIconButton, useNow } from "@/ui";
+import { Avatar, Banner, Button, formatClock, IconButton, Identifier, ToggleIconButton, useNow } from "@/ui";
 import { CallControls } from "./CallControls";
 import styles from "./CallPanel.module.css";
 import type { Call } from "./call";
@@ -45,23 +45,26 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
   const { data: conversation } = useConversation(id);
   const remoteVideo = useStream(remote);
   const localVideo = useStream(local);
+  const [isMinimized, setMinimized] = useState(false);
   const now = useNow(1000);
   if (phase === "idle") return null;
 
   const kind = request?.kind ?? "phone";
   const name = conversation ? customerName(conversation) : t("agent.customer");
   const hasPicture = kind === "video" || (kind === "screen" && remote !== undefined);
-  const status = phase === "connected" && conversation && isOnHold(conversation) ? "onHold" : phase;
+  const activity = conversation && isOnHold(conversation) ? "onHold" : isMuted ? "muted" : "connected";
+  const status = phase === "connected" ? activity : phase;
   return (
     <section aria-label={t(`calls.kind.${kind}`)} className={styles.panel}>
       <div className={styles.header}>
         <Avatar name={name} />
         <div className={styles.who}>
           <Link className="truncate" onPress={() => onOpen(id)}>
-            {name}
+            <Identifier>{name}</Identifier>
           </Link>
           <span role="status" data-status={status}>
             {t(`calls.status.${status}`)}
+            {isMinimized && kind === "video" && ` · ${t("calls.cameraOn")}`}
           </span>
         </div>
         {connectedAt && (
@@ -71,7 +74,7 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
         )}
       </div>
       {phase === "blocked" && <Banner tone="danger">{t("calls.ended.denied")}</Banner>}
-      <div className={styles.media} hidden={!hasPicture}>
+      <div className={styles.media} hidden={!hasPicture || isMinimized}>
         <video
           ref={remoteVideo}
           aria-label={name}
@@ -95,6 +98,7 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
         {phase === "blocked" && <Button onPress={() => call.start()}>{t("common.retry")}</Button>}
         {local && (
           <ToggleIconButton
+            variant="secondary"
             icon={isMuted ? MicOff : Mic}
             label={t("calls.mute")}
             isSelected={isMuted}
@@ -102,7 +106,14 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
           />
         )}
         {kind === "phone" && conversation && <CallControls conversation={conversation} />}
-        {hasPicture && remote && document.fullscreenEnabled && (
+        {hasPicture && (
+          <IconButton
+            icon={isMinimized ? ChevronsUpDown : ChevronsDownUp}
+            label={t(isMinimized ? "calls.expand" : "calls.minimize")}
+            onPress={() => setMinimized(!isMinimized)}
+          />
+        )}
+        {hasPicture && !isMinimized && remote && document.fullscreenEnabled && (
           <IconButton
             icon={Maximize}
             label={t("calls.fullScreen")}

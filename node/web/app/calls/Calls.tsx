@@ -1,7 +1,8 @@
 import { lazy, Suspense } from "react";
 import { useShallow } from "zustand/react/shallow";
+import { isPhoneCall } from "@/conversation/access";
 import { useAgentState } from "@/data";
-import { isPhoneCall, useChatCalls } from "./state";
+import { useChatCalls } from "./state";
 
 const CallPanel = lazy(async () => ({ default: (await import("./CallPanel")).CallPanel }));
 

@@ -14,8 +14,6 @@ export interface ChatCallRequest {
 /** The tab's calls in chats. They belong to the shell, so they continue while the agent navigates. */
 export const useChatCalls = create<ChatCallRequest[]>(() => []);
 
-export const isPhoneCall = (conversation: Conversation) => Boolean(conversation.attributes?.["token.telephone_line"]);
-
 /** Returns whether the user is the assignee of an ongoing conversation. */
 export function isHandling(conversation: Conversation | undefined): boolean {
   return conversation?.agent === getSession().agent && ["assigned", "paused"].includes(conversation.phase);

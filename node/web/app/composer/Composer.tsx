@@ -2,14 +2,14 @@ import type { Conversation } from "@kaiwa/sdk";
 import { Ear, Lock, Reply } from "lucide-react";
 import { type Ref, useImperativeHandle, useRef } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
-import { accessTo } from "@/conversation/access";
+import { accessTo, isPhoneCall } from "@/conversation/access";
 import { customerName, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import { channelLabel, formatDateTime, useNow } from "@/ui";
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
-import { hasContent, MODES, type Mode, setMode, useDrafts } from "./drafts";
+import { MODES, type Mode, setMode, useDraftStates } from "./drafts";
 import { stageFiles } from "./files";
 
 const ICONS = { reply: Reply, note: Lock, whisper: Ear };
@@ -31,6 +31,7 @@ function obstacleTo(mode: Mode, conversation: Conversation, access: Access): str
   if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
   if (conversation.spam) return t("composer.blocked.spam");
   if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
+  if (isPhoneCall(conversation)) return t("composer.blocked.call");
   if (!access.canReply) return t(access.role ? "composer.blocked.role" : "composer.blocked.assignee");
   if ((replyDeadline(conversation) ?? Infinity) < serverNow())
     return t("composer.blocked.window", { channel: channelLabel(conversation.channel) });
@@ -68,13 +69,12 @@ export function Composer({
   useNow();
   const id = conversation.conversation;
   const access = accessTo(conversation, useSession());
-  const drafts = useDrafts(id);
+  const drafts = useDraftStates(id);
   const wantsFocus = useRef(false);
   const mode = drafts.mode ?? (access.canReply ? "reply" : access.canWhisper ? "whisper" : "note");
   const modes = MODES.filter(
-    (one) => one !== "whisper" || access.canWhisper || one === mode || hasContent(drafts.whisper),
+    (one) => one !== "whisper" || access.canWhisper || one === mode || drafts.whisper === "filled",
   );
-  const draft = drafts[mode] ?? {};
   const obstacle = obstacleTo(mode, conversation, access);
 
   function write(next: Mode) {
@@ -110,7 +110,7 @@ export function Composer({
                 key={one}
                 id={one}
                 className={styles.tab}
-                data-draft={(one !== mode && hasContent(drafts[one])) || undefined}
+                data-draft={(one !== mode && drafts[one] === "filled") || undefined}
                 // Selecting a tab can resize the composer and move the tab from under the pointer, which cancels `onPress`.
                 onPressEnd={() => write(one)}
               >
@@ -130,13 +130,7 @@ export function Composer({
         )}
         {/* Removing an editor that is in use would turn the next keystrokes into shortcuts. */}
         {(!obstacle || drafts[mode]) && (
-          <DraftEditor
-            conversation={conversation}
-            mode={mode}
-            draft={draft}
-            isBlocked={Boolean(obstacle)}
-            wantsFocus={wantsFocus}
-          />
+          <DraftEditor conversation={conversation} mode={mode} isBlocked={Boolean(obstacle)} wantsFocus={wantsFocus} />
         )}
       </TabPanel>
     </Tabs>

@@ -10,10 +10,11 @@ import { t } from "@/i18n";
 import { Button, Kbd, useMediaQuery } from "@/ui";
 import styles from "./Composer.module.css";
 import { plainText } from "./document";
-import { type Draft, getDrafts, hasContent, type Mode, updateDraft } from "./drafts";
+import { getDrafts, hasContent, type Mode, updateDraft, useDrafts } from "./drafts";
 import { formatting, mention } from "./extensions";
 import { stageFiles } from "./files";
 import { useFocusRequest } from "./focus";
+import { useUploadingDraft } from "./pending";
 import { SmsCount } from "./SmsCount";
 import { sendDraft } from "./send";
 import { serialize } from "./serialize";
@@ -24,7 +25,6 @@ import { useSuggestions } from "./useSuggestions";
 interface DraftEditorProps {
   conversation: Conversation;
   mode: Mode;
-  draft: Draft;
   /** Keeps the draft editable, but prevents sending it. */
   isBlocked: boolean;
   /** Set it before a render to move the focus into the editor. */
@@ -32,13 +32,15 @@ interface DraftEditorProps {
 }
 
 /** Edits and sends one draft. Give each conversation and mode its own instance, so that Undo cannot mix them. */
-export function DraftEditor({ conversation, mode, draft, isBlocked, wantsFocus }: DraftEditorProps) {
+export function DraftEditor({ conversation, mode, isBlocked, wantsFocus }: DraftEditorProps) {
   const isFocusRequested = useFocusRequest((request) => request.conversation === conversation.conversation);
   const id = conversation.conversation;
+  const draft = useDrafts(id)[mode] ?? {};
   const account = useChannelAccounts().data?.find(({ channel }) => channel === conversation.channel);
   const isEmail = conversation.channel === "email" || Boolean(account?.email && !conversation.live);
   // An on-screen keyboard has no Shift+Enter.
   const sendsOnEnter = !useMediaQuery("(pointer: coarse)") && !isEmail;
+  const isUploading = Boolean(useUploadingDraft(id, mode));
   const shownDoc = useRef(draft.doc);
   const keyHandler = useRef<(event: KeyboardEvent) => boolean>(null);
 
@@ -96,9 +98,9 @@ export function DraftEditor({ conversation, mode, draft, isBlocked, wantsFocus }
 
   function send() {
     const current = getDrafts(id)[mode];
-    if (isBlocked || !current || !hasContent(current)) return;
+    if (isBlocked || isUploading || !current || !hasContent(current)) return;
     setTyping(id, false);
-    void sendDraft(id, mode, serialize(current));
+    sendDraft(id, mode, serialize(current));
     editor.view.focus();
   }
 
@@ -153,6 +155,7 @@ export function DraftEditor({ conversation, mode, draft, isBlocked, wantsFocus }
           variant={mode === "reply" ? "primary" : "note"}
           icon={mode === "reply" ? SendHorizontal : Lock}
           isDisabled={isBlocked || !hasContent(draft)}
+          isPending={isUploading}
           onPress={send}
         >
           {t(`composer.send.${mode}`)}

@@ -6,10 +6,12 @@ import { formatBytes, IconButton, Tag } from "@/ui";
 import styles from "./Composer.module.css";
 import { plainText } from "./document";
 import { type Draft, type Mode, type StagedFile, updateDraft } from "./drafts";
-import { loadFile, unstageFile, useUploads } from "./files";
+import { loadFile, unstageFile, useSaving, useUploads } from "./files";
+import { useUploadingDraft } from "./pending";
 
 function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
   const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};
+  const isSaving = useSaving((ids) => ids.includes(id));
   const [preview, setPreview] = useState<string>();
   useEffect(() => {
     const url = loadFile(id).then((file) =>
@@ -19,7 +21,7 @@ function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; o
     return () => void url.then((created) => created && URL.revokeObjectURL(created));
   }, [id]);
   return (
-    <div className={styles.file} data-failed={error ? true : undefined}>
+    <div className={styles.file} aria-busy={isSaving} data-failed={error ? true : undefined}>
       {preview ? (
         <a href={preview} target="_blank" rel="noreferrer">
           <img src={preview} alt={t("composer.file.preview", { name })} />
@@ -43,20 +45,28 @@ function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; o
 /** Everything that will be sent along with the text: files, quick replies, a location or a sticker. */
 export function Tray({ conversationId, mode, draft }: { conversationId: string; mode: Mode; draft: Draft }) {
   const { files, choices, place, verbatim } = draft;
+  const heldText = useUploadingDraft(conversationId, mode)?.text;
   const change = (changed: Draft) => updateDraft(conversationId, mode, (current) => ({ ...current, ...changed }));
   return (
     <div className={styles.tray}>
       {files?.map((file) => (
         <FileChip key={file.id} file={file} onRemove={() => unstageFile(conversationId, mode, file.id)} />
       ))}
+      {heldText && <small className="truncate">{t("composer.afterUpload", { text: heldText })}</small>}
       {choices?.map((choice) => (
-        <Tag key={choice} onRemove={() => change({ choices: choices.filter((other) => other !== choice) })}>
+        <Tag isPlain key={choice} onRemove={() => change({ choices: choices.filter((other) => other !== choice) })}>
           {choice}
         </Tag>
       ))}
-      {place && <Tag onRemove={() => change({ place: undefined })}>{t("composer.location")}</Tag>}
+      {place && (
+        <Tag isPlain onRemove={() => change({ place: undefined })}>
+          {t("composer.location")}
+        </Tag>
+      )}
       {verbatim?.sticker && verbatim.text === plainText(draft.doc) && (
-        <Tag onRemove={() => change({ verbatim: undefined })}>{t("composer.sticker")}</Tag>
+        <Tag isPlain onRemove={() => change({ verbatim: undefined })}>
+          {t("composer.sticker")}
+        </Tag>
       )}
     </div>
   );

@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import type { JSONContent } from "@tiptap/core";
 import { useSyncExternalStore } from "react";
+import { useShallow } from "zustand/react/shallow";
 import { storageKey, type ViewerActivity } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
@@ -54,13 +55,23 @@ function parse(stored: string | null): Drafts {
   }
 }
 
-addEventListener("storage", ({ key, newValue }) => {
-  if (!key?.includes(":draft:")) return;
-  // Another tab must not switch this one from Note to Reply.
-  const stored = parse(newValue);
-  cache.set(key, { ...stored, mode: cache.get(key)?.mode ?? stored.mode });
+/** Takes over the changes of other tabs. */
+function reload(keys: string[]): void {
+  for (const key of keys) {
+    // A storage event can be older than this tab's last write, so its value is not used.
+    const stored = parse(localStorage.getItem(key));
+    // Another tab must not switch this one from Note to Reply.
+    cache.set(key, { ...stored, mode: cache.get(key)?.mode ?? stored.mode });
+  }
   notify();
-});
+}
+
+addEventListener("storage", ({ key }) => key?.includes(":draft:") && reload([key]));
+// A page in the back/forward cache gets no storage events, and would offer a draft that was sent in the meantime.
+addEventListener("pageshow", ({ persisted }) => persisted && !hasWarned && reload([...cache.keys()]));
+
+/** Returns whether the user has a draft in any conversation. */
+export const hasDrafts = () => Object.keys(localStorage).some((key) => key.startsWith(keyOf("")));
 
 /** Returns whether a draft has anything to send. */
 export const hasContent = (draft?: Draft) => Boolean(draft?.files?.length || plainText(draft?.doc));
@@ -116,6 +127,19 @@ export function insertIntoDraft(conversation: string, text: string): void {
 }
 
 export const useDrafts = (conversation: string) => useSyncExternalStore(subscribe, () => getDrafts(conversation));
+
+const stateOf = (draft?: Draft) => draft && (hasContent(draft) ? "filled" : "empty");
+
+/** Returns the selected mode and the state of each draft. Unlike `useDrafts`, it does not change with every keystroke. */
+export function useDraftStates(conversation: string) {
+  const select = useShallow(({ mode, reply, note, whisper }: Drafts) => ({
+    mode,
+    reply: stateOf(reply),
+    note: stateOf(note),
+    whisper: stateOf(whisper),
+  }));
+  return useSyncExternalStore(subscribe, () => select(getDrafts(conversation)));
+}
 
 export const useHasDraft = (conversation: string) =>
   useSyncExternalStore(subscribe, () => hasAnyContent(getDrafts(conversation)));

@@ -1,6 +1,7 @@
 import { randomId } from "@kaiwa/sdk";
-import { createStore, del, get, set, type UseStore } from "idb-keyval";
+import { createStore, delMany, get, set, type UseStore } from "idb-keyval";
 import { create } from "zustand";
+import { reportNotSent } from "@/agent/notices";
 import { errorMessage, storageKey, uploadFile } from "@/data";
 import { t } from "@/i18n";
 import { formatBytes, toast } from "@/ui";
@@ -9,7 +10,7 @@ import { getDrafts, type Mode, updateDraft, warnNotSaved } from "./drafts";
 /** The server's limit. */
 const FILE_MAX_BYTES = 10 << 20;
 
-/** Keeps attachments usable when IndexedDB is not. */
+/** The files that IndexedDB has not stored. Once it has, its copy is the only one, so all tabs see its removal. */
 const inMemory = new Map<string, File>();
 let database: UseStore | undefined;
 
@@ -18,10 +19,25 @@ function store(): UseStore {
   return database;
 }
 
+/** The key of a staged file's upload path, with which any tab can continue an attempt instead of repeating it. */
+const uploadKey = (id: string) => `${id}:upload`;
+
 /** The running and failed uploads, by the ID of the staged file. `progress` is from 0 to 1. */
 export const useUploads = create<
   Record<string, { progress?: number; controller?: AbortController; error?: string } | undefined>
 >(() => ({}));
+
+/** The IDs of the files that are being written to IndexedDB. A reload would abort the write. */
+export const useSaving = create<string[]>(() => []);
+
+const confirmUnload = (event: Event) => event.preventDefault();
+function guardUnload(): void {
+  const isUploading = Object.values(useUploads.getState()).some((upload) => upload?.controller);
+  if (isUploading || useSaving.getState().length) addEventListener("beforeunload", confirmUnload);
+  else removeEventListener("beforeunload", confirmUnload);
+}
+useUploads.subscribe(guardUnload);
+useSaving.subscribe(guardUnload);
 
 /** Adds files to a draft. They stay in the browser until it is sent. */
 export function stageFiles(conversation: string, mode: Mode, files: File[]): void {
@@ -35,7 +51,10 @@ export function stageFiles(conversation: string, mode: Mode, files: File[]): voi
     }
     const id = String(randomId());
     inMemory.set(id, file);
-    set(id, file, store()).catch(warnNotSaved);
+    useSaving.setState((ids) => [...ids, id], true);
+    void set(id, file, store())
+      .then(() => inMemory.delete(id), warnNotSaved)
+      .finally(() => useSaving.setState((ids) => ids.filter((other) => other !== id), true));
     updateDraft(conversation, mode, (draft) => ({ ...draft, files: [...(draft.files ?? []), { id, name, bytes }] }));
   }
 }
@@ -45,33 +64,45 @@ export async function loadFile(id: string): Promise<File | undefined> {
   return inMemory.get(id) ?? get<File>(id, store()).catch(() => undefined);
 }
 
-/** Removes a file from a draft, and cancels its upload. */
-export function unstageFile(conversation: string, mode: Mode, id: string): void {
+/** Removes a file from a draft, and cancels its upload. Never rejects. */
+export async function unstageFile(conversation: string, mode: Mode, id: string): Promise<void> {
   const { [id]: upload, ...others } = useUploads.getState();
   upload?.controller?.abort();
   useUploads.setState(others, true);
   inMemory.delete(id);
-  del(id, store()).catch(warnNotSaved);
   updateDraft(conversation, mode, (draft) => ({ ...draft, files: draft.files?.filter((file) => file.id !== id) }));
+  await delMany([id, uploadKey(id)], store()).catch(warnNotSaved);
 }
 
-/** Uploads a staged file unless it was removed or is already uploading. After a failure it stays in the draft. */
-export async function sendFile(conversation: string, mode: Mode, id: string): Promise<void> {
-  const staged = getDrafts(conversation)[mode]?.files?.find((file) => file.id === id);
-  if (!staged || useUploads.getState()[id]?.controller) return;
+/** Posts a staged file once, even if several tabs send it. Returns `false` if it was removed, or failed and stays staged. */
+export async function sendFile(conversation: string, mode: Mode, id: string): Promise<boolean> {
+  const findStaged = () => getDrafts(conversation)[mode]?.files?.find((file) => file.id === id);
+  const staged = findStaged();
+  if (!staged || useUploads.getState()[id]?.controller) return false;
   const controller = new AbortController();
+  const { signal } = controller;
   const onProgress = (progress: number) => useUploads.setState({ [id]: { progress, controller } });
+  const onCreated = (path: string) => set(uploadKey(id), path, store()).catch(warnNotSaved);
   const fail = (error: string) => {
     useUploads.setState({ [id]: { error } });
-    toast.error(t("composer.file.failed", { name: staged.name }), { description: error });
+    reportNotSent(conversation, `${t("composer.file.failed", { name: staged.name })}: ${error}`);
+    return false;
   };
+  async function send() {
+    const resume = await get<string>(uploadKey(id), store()).catch(() => undefined);
+    const file = await loadFile(id);
+    if (findStaged()) {
+      if (!file) return fail(t("composer.file.lost"));
+      await uploadFile(conversation, file, { private: mode !== "reply", resume, onCreated, onProgress, signal });
+    }
+    await unstageFile(conversation, mode, id);
+    return true;
+  }
   onProgress(0);
-  const file = await loadFile(id);
-  if (!file) return fail(t("composer.file.lost"));
   try {
-    await uploadFile(conversation, file, { private: mode !== "reply", onProgress, signal: controller.signal });
-    unstageFile(conversation, mode, id);
+    // Web Locks need a secure context.
+    return await (navigator.locks ? navigator.locks.request(storageKey(uploadKey(id)), { signal }, send) : send());
   } catch (error) {
-    if (!controller.signal.aborted) fail(errorMessage(error));
+    return !signal.aborted && fail(errorMessage(error));
   }
 }

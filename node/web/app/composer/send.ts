@@ -1,12 +1,17 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { reportNotSent } from "@/agent/notices";
 import { accessTo } from "@/conversation/access";
 import { claim } from "@/conversation/operations";
 import { errorMessage, getConversation, getSession, sendMessage, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { mentionedAgents, plainText } from "./document";
-import { getDrafts, type Mode, updateDraft } from "./drafts";
+import { type Draft, getDrafts, type Mode, updateDraft } from "./drafts";
 import { sendFile } from "./files";
+import { useSubmissions } from "./pending";
+
+/** The server's limit. */
+const TEXT_MAX_BYTES = 32 << 10;
 
 /** Replies that follow each other quickly wait for the same request, which keeps them in order. */
 const preparing = new Map<string, Promise<unknown>>();
@@ -26,11 +31,24 @@ export function prepareReply(id: string): Promise<unknown> | undefined {
 }
 
 /**
- * Sends a draft's text, given as `body`, and then its files. The editor is emptied at once so that the user can keep
- * typing. Never rejects: text that was not sent is back in the draft, or in the transcript as a failed message.
+ * Sends a draft's files and then its text, given as `body`, so that the text never goes without them. The editor is
+ * emptied at once so that the user can keep typing. Text that was not sent is back in the draft, or in the transcript as
+ * a failed message.
  */
-export async function sendDraft(conversation: string, mode: Mode, body: Schemas["Text"] | undefined): Promise<void> {
+export function sendDraft(conversation: string, mode: Mode, body: Schemas["Text"] | undefined): void {
+  if (body && new Blob([body.text]).size > TEXT_MAX_BYTES) {
+    toast.error(t("composer.tooLong"));
+    return;
+  }
   const draft = getDrafts(conversation)[mode] ?? {};
+  const result: Promise<boolean> = submit(conversation, mode, draft, body).finally(() =>
+    useSubmissions.setState((all) => all.filter((one) => one.result !== result), true),
+  );
+  const submission = { conversation, mode, text: plainText(draft.doc), hasFiles: Boolean(draft.files?.length), result };
+  useSubmissions.setState((all) => [...all, submission], true);
+}
+
+async function submit(conversation: string, mode: Mode, draft: Draft, body?: Schemas["Text"]): Promise<boolean> {
   const { doc = {}, files = [] } = draft;
   updateDraft(conversation, mode, () => ({ files }));
   let isRestored = false;
@@ -43,29 +61,26 @@ export async function sendDraft(conversation: string, mode: Mode, body: Schemas[
     });
   };
 
-  const preparation = mode === "reply" && prepareReply(conversation);
-  if (preparation) {
-    addEventListener("pagehide", restore);
-    try {
-      await preparation;
-    } catch (error) {
-      restore();
-      toast.error(t("composer.notSent"), { description: errorMessage(error) });
-      return;
-    } finally {
-      removeEventListener("pagehide", restore);
-    }
+  addEventListener("pagehide", restore);
+  try {
+    const preparation = mode === "reply" && prepareReply(conversation);
+    if (preparation) await preparation;
+    for (const { id } of files) if (!isRestored && !(await sendFile(conversation, mode, id))) restore();
+  } catch (error) {
+    restore();
+    reportNotSent(conversation, errorMessage(error));
+  } finally {
+    removeEventListener("pagehide", restore);
   }
 
-  // The page has returned from the back/forward cache, and the text is in the editor again.
-  if (isRestored) return;
+  // The text is in the editor again after a failure, or a return from the back/forward cache.
+  if (isRestored) return false;
 
   if (body) {
     const type = mode === "reply" ? "message" : mode;
-    const isAccepted = await sendMessage(
+    void sendMessage(
       type === "note" ? { type, conversation, body, mentions: mentionedAgents(doc) } : { type, conversation, body },
     );
-    if (!isAccepted) return;
   }
-  for (const { id } of files) await sendFile(conversation, mode, id);
+  return true;
 }

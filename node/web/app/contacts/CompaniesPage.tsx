@@ -1,7 +1,7 @@
 import { Link, useNavigate, useSearch } from "@tanstack/react-router";
 import { Building2, Plus, SearchX } from "lucide-react";
 import { useState } from "react";
-import { useCan } from "@/data";
+import { useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import { Avatar, Button, EmptyState, formatNumber, PageHeader, RelativeTime, useIsPhone, usePageTitle } from "@/ui";
@@ -16,7 +16,7 @@ export function CompaniesPage() {
   const navigate = useNavigate();
   const query = useCompanies({ text });
   const [isCreating, setCreating] = useState(false);
-  const canWrite = useCan("contacts:write");
+  const canWrite = useCanInAllQueues("contacts:write");
   const isPhone = useIsPhone();
   const count = query.data?.pages[0]?.total;
   const title = t("contacts.companies");

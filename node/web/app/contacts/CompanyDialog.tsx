@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { api, unwrap } from "@/data";
+import { api, unwrap, useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
 import { TextField } from "@/ui";
 import { FormDialog } from "./FormDialog";
@@ -23,6 +23,7 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
   const [name, setName] = useState<string>();
   const [domains, setDomains] = useState<string>();
   const [notes, setNotes] = useState<string>();
+  const isNotesOnly = !useCanInAllQueues("contacts:write");
 
   async function save() {
     const body = { name, notes, domains: domains === undefined ? undefined : parseDomains(domains) };
@@ -47,7 +48,8 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
         value={name ?? company?.name ?? ""}
         onChange={setName}
         isRequired
-        autoFocus
+        isDisabled={isNotesOnly}
+        autoFocus={!isNotesOnly}
         autoComplete="off"
       />
       <TextField
@@ -56,12 +58,14 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
         placeholder="example.com, example.org"
         value={domains ?? company?.domains.join(", ") ?? ""}
         onChange={setDomains}
+        isDisabled={isNotesOnly}
       />
       <TextField
         label={t("contacts.field.notes")}
         description={t("contacts.notesHint")}
         value={notes ?? company?.notes ?? ""}
         onChange={setNotes}
+        autoFocus={isNotesOnly}
         multiline
       />
     </FormDialog>

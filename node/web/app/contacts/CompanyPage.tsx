@@ -1,7 +1,7 @@
 import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
 import { AtSign, Download, Ellipsis, Pencil, Trash2, UserMinus, UserPlus, Users } from "lucide-react";
 import { useState } from "react";
-import { api, unwrap, useCan } from "@/data";
+import { api, unwrap, useCan, useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
 import {
   Avatar,
@@ -129,7 +129,7 @@ function Actions({ company }: { company: Company }) {
   const close = () => setDialog(undefined);
   const canWrite = useCan("contacts:write");
   const canExport = useCan("data:export");
-  const canDelete = useCan("data:erase");
+  const canDelete = useCanInAllQueues("data:erase");
   const isPhone = useIsPhone();
   const path = { company: company.company };
   async function remove() {

@@ -23,7 +23,7 @@ export function ContactCard({ customer }: { customer: string }) {
       {data ? (
         <Content key={customer} contact={data} />
       ) : error ? (
-        <ErrorState compact error={error} onRetry={refetch} />
+        <ErrorState compact title={t("contacts.error.contacts")} error={error} onRetry={refetch} />
       ) : (
         <SkeletonRows count={1} />
       )}

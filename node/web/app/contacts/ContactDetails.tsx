@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { Building2, MapPin } from "lucide-react";
 import { t } from "@/i18n";
-import { ChannelIcon, CopyButton, channelLabel, Properties, Property } from "@/ui";
+import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
 import { allAddresses, fieldLabel, fieldText } from "./display";
 import { BUILT_IN_FIELDS } from "./fields";
 import styles from "./Profile.module.css";
@@ -25,7 +25,9 @@ export function ContactDetails({ contact }: { contact: Contact }) {
               <ChannelIcon channel={channel} size={14} />
             </span>
             <span className={styles.value}>
-              <bdi>{address}</bdi>
+              <bdi>
+                <Identifier>{address}</Identifier>
+              </bdi>
               <VerificationMark verification={verification} />
             </span>
             <span className={styles.copy}>

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, unwrap, useResources } from "@/data";
+import { api, unwrap, useCanInAllQueues, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Select, TextField } from "@/ui";
 import { AddressFields, addressChanges, addressRows } from "./AddressFields";
@@ -24,6 +24,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
   const custom = customFields(useResources("customer_field").data);
   const [edits, setEdits] = useState<Record<string, string>>({});
   const [rows, setRows] = useState(() => addressRows(contact?.addresses ?? []));
+  const canCreateCompany = useCanInAllQueues("contacts:write");
   // A company without an ID is created on saving.
   const [company, setCompany] = useState<CompanyRef | null | undefined>(contact?.company);
 
@@ -76,7 +77,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
           label={t("contacts.field.company")}
           value={company}
           onChange={setCompany}
-          onCreate={(name) => setCompany({ company: "", name })}
+          onCreate={canCreateCompany ? (name) => setCompany({ company: "", name }) : undefined}
         />
         <TextField {...bind("job_title")} autoComplete="off" maxLength={250} />
         <TextField {...bind("location")} autoComplete="off" maxLength={250} />

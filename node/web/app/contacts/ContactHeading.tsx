@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { t } from "@/i18n";
-import { Avatar } from "@/ui";
+import { Avatar, Identifier } from "@/ui";
 import { contactName, fieldText } from "./display";
 import styles from "./Profile.module.css";
 import type { Contact } from "./queries";
@@ -25,10 +25,10 @@ export function ContactHeading({
         <div className={styles.name}>
           {isLink ? (
             <Link to="/contacts/$id" params={{ id: contact.customer }}>
-              {name}
+              <Identifier>{name}</Identifier>
             </Link>
           ) : (
-            name
+            <Identifier>{name}</Identifier>
           )}
         </div>
         {contact.fields.job_title && <p className={styles.muted}>{fieldText(contact.fields.job_title)}</p>}

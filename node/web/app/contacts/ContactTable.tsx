@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { t } from "@/i18n";
-import { Avatar, RelativeTime, useIsPhone } from "@/ui";
+import { Avatar, Identifier, RelativeTime, useIsPhone } from "@/ui";
 import { contactDetail, contactName, emailOf, fieldText, phoneOf } from "./display";
 import styles from "./Lists.module.css";
 import type { Contact, useContacts } from "./queries";
@@ -13,7 +13,7 @@ const addressCell = (address?: Schemas["ContactAddress"]) =>
   address && (
     <span className={styles.inline}>
       <span className="truncate" title={address.address}>
-        {address.address}
+        <Identifier>{address.address}</Identifier>
       </span>
       <VerificationMark verification={address.verification} warningOnly />
     </span>
@@ -37,9 +37,11 @@ export function ContactTable({ query, showsCompany, action, empty }: ContactTabl
           <Avatar name={contact.name} />
           <div className="truncate">
             <Link to="/contacts/$id" params={{ id: contact.customer }}>
-              {contactName(contact)}
+              <Identifier>{contactName(contact)}</Identifier>
             </Link>
-            <p className="truncate">{isPhone ? contactDetail(contact) : fieldText(contact.fields.job_title)}</p>
+            <p className="truncate">
+              {isPhone ? <Identifier>{contactDetail(contact)}</Identifier> : fieldText(contact.fields.job_title)}
+            </p>
           </div>
         </div>
       ),

@@ -1,7 +1,7 @@
 import { useNavigate, useSearch } from "@tanstack/react-router";
 import { Download, Ellipsis, Plus, SearchX, Upload, Users } from "lucide-react";
 import { useState } from "react";
-import { useCan } from "@/data";
+import { useCan, useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import {
@@ -30,9 +30,12 @@ export function ContactsPage() {
   const [dialog, setDialog] = useState<"new" | "import">();
   const close = () => setDialog(undefined);
   const canWrite = useCan("contacts:write");
-  const canImport = useCan("contacts:merge") && canWrite;
   const canExport = useCan("data:export");
-  const seesAll = useCan("conversations:read");
+  const handles = useCan("conversations:handle");
+  const readsAll = useCan("conversations:read");
+  // A person who only handles conversations is limited to their own queues, even without a team.
+  const seesAll = useCanInAllQueues("contacts:read") && (readsAll || !handles);
+  const canImport = useCan("contacts:merge") && canWrite && seesAll;
   const isPhone = useIsPhone();
   const count = query.data?.pages[0]?.total;
 

@@ -3,8 +3,9 @@ import { ArrowLeft, SearchX } from "lucide-react";
 import type { ReactNode } from "react";
 import { ApiError } from "@/data";
 import { t } from "@/i18n";
-import { EmptyState, ErrorState, LinkButton, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
+import { EmptyState, ErrorState, LinkButton, PageHeader, SkeletonGrid, SkeletonRows, usePageTitle } from "@/ui";
 import styles from "./Lists.module.css";
+import profile from "./Profile.module.css";
 
 interface RecordPageProps<Data> {
   list: "contacts" | "companies";
@@ -34,9 +35,17 @@ export function RecordPage<Data>({ list, query, title, actions, children }: Reco
         />
       );
     return query.error ? (
-      <ErrorState error={query.error} onRetry={() => query.refetch()} />
+      <ErrorState title={t(`contacts.error.${list}`)} error={query.error} onRetry={() => query.refetch()} />
     ) : (
-      <SkeletonRows count={5} />
+      <div className={profile.layout}>
+        <div className={profile.sidebar}>
+          <SkeletonRows count={1} />
+          <SkeletonGrid rows={4} />
+        </div>
+        <div className={profile.content}>
+          <SkeletonRows count={4} />
+        </div>
+      </div>
     );
   }
   return (

@@ -2,7 +2,7 @@ import type { UseInfiniteQueryResult } from "@tanstack/react-query";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { type KeyboardEvent, type MouseEvent, type ReactNode, useEffect, useRef } from "react";
 import { t } from "@/i18n";
-import { Banner, ErrorState, SkeletonRows, useIsPhone } from "@/ui";
+import { Banner, ErrorState, SkeletonGrid, useIsPhone } from "@/ui";
 import styles from "./Lists.module.css";
 
 export interface Column<Row> {
@@ -109,8 +109,20 @@ export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColu
             {spacer(virtualizer.getTotalSize() - (items.at(-1)?.end ?? 0))}
           </table>
         )}
-        {error && <ErrorState error={error} compact={rows.length > 0} onRetry={() => query.refetch()} />}
-        {!error && (!data || hasNextPage ? <SkeletonRows count={data ? 2 : 8} /> : rows.length === 0 && empty)}
+        {error && (
+          <ErrorState
+            title={t("contacts.error.list")}
+            error={error}
+            compact={rows.length > 0}
+            onRetry={() => query.refetch()}
+          />
+        )}
+        {!error &&
+          (!data || hasNextPage ? (
+            <SkeletonGrid rows={data ? 2 : 8} columns={columns.length} rowHeight={ROW_HEIGHT} />
+          ) : (
+            rows.length === 0 && empty
+          ))}
       </div>
     </>
   );

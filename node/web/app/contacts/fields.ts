@@ -3,11 +3,11 @@ import type { Schemas } from "@kaiwa/sdk";
 /** The fields that need no definition. */
 export const BUILT_IN_FIELDS = ["name", "job_title", "location", "notes", "company_id"];
 
-export interface CustomField extends Partial<Schemas["CustomerField"]> {
+export interface CustomField extends Partial<Schemas["CustomField"]> {
   name: string;
 }
 
-export function customFields(resources: { name: string; resource: Schemas["CustomerField"] }[] = []): CustomField[] {
+export function customFields(resources: { name: string; resource: Schemas["CustomField"] }[] = []): CustomField[] {
   return resources
     .filter(({ name }) => !BUILT_IN_FIELDS.includes(name))
     .map(({ name, resource }) => ({ ...resource, name }));

@@ -4,7 +4,7 @@ import type { ComposerHandle } from "@/composer/Composer";
 import { ApiError, customerName, useCan, useConversation } from "@/data";
 import { t } from "@/i18n";
 import { lazyPage } from "@/shell/lazyPage";
-import { EmptyState, ErrorBoundary, ErrorState, SkeletonRows } from "@/ui";
+import { EmptyState, ErrorBoundary, ErrorState, SkeletonMessages } from "@/ui";
 import styles from "./Conversation.module.css";
 import { Header } from "./Header";
 import { Notices } from "./Notices";
@@ -30,7 +30,7 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
   const composer = useRef<ComposerHandle>(null);
   const [isDropping, setDropping] = useState(false);
 
-  if (!conversation) return error ? <ErrorState error={error} onRetry={refetch} /> : <SkeletonRows count={3} />;
+  if (!conversation) return error ? <ErrorState error={error} onRetry={refetch} /> : <SkeletonMessages />;
   const name = customerName(conversation);
   const isLost = error instanceof ApiError && error.status === 404;
 

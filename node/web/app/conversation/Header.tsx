@@ -14,6 +14,7 @@ import {
   channelLabel,
   formatDateTime,
   IconButton,
+  Identifier,
   Menu,
   MenuItem,
   MenuSeparator,
@@ -25,7 +26,9 @@ import styles from "./Conversation.module.css";
 import { attempt, updateWithUndo } from "./operations";
 import { Viewers } from "./Participants";
 import { SnoozeMenu } from "./pickers";
+import { setAside } from "./unseen";
 import { type Overlay, useActions } from "./useActions";
+import { usePropertyCommands } from "./usePropertyCommands";
 
 const ConversationDialog = lazy(async () => ({
   default: (await import("./dialogs/ConversationDialog")).ConversationDialog,
@@ -45,6 +48,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const [overlay, setOverlay] = useState<Overlay>();
   const { sections, primary, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
   useCommands(sections.flat(), isActive);
+  usePropertyCommands(conversation, isActive);
   const runPrimary = useMutation({ mutationFn: async () => primary?.run() });
   const { canUpdate, isHost } = accessTo(conversation, session);
   const { number, subject, channel, epoch, live } = conversation;
@@ -59,7 +63,11 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   }
   function snoozeUntilBack() {
     const schedule = { at_ms: Math.round(serverNow()) + DAY_MS, agent: session.agent, keep_age: true };
-    void attempt(() => command({ type: "snooze", conversation: conversation.conversation, epoch, schedule }));
+    void attempt(() =>
+      setAside(conversation, () =>
+        command({ type: "snooze", conversation: conversation.conversation, epoch, schedule }),
+      ),
+    );
   }
 
   return (
@@ -68,7 +76,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         {start}
         <Avatar name={name} channel={channel} className={styles.avatar} />
         <h2 className="truncate" title={name}>
-          {name}
+          <Identifier>{name}</Identifier>
         </h2>
         <CallControls conversation={conversation} />
         {live && transfer && (

@@ -1,4 +1,4 @@
-import { readStored, type Schemas, writeStored } from "@kaiwa/sdk";
+import { ApiError, randomId, readStored, type Schemas, writeStored } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { SmsCount } from "@/composer/SmsCount";
@@ -19,22 +19,14 @@ interface Fields {
   address?: string;
   subject: string;
   text: string;
+  /** Set by the first attempt and kept through edits and reloads, so that the draft is sent at most once. */
+  idempotencyKey?: string;
 }
 
 function addressOn({ channel, email, sms }: Schemas["ChannelAccountSummary"], contact?: Contact): string | undefined {
   if (!contact) return undefined;
   const similar = email ? emailOf(contact) : sms || PHONE_CHANNELS.includes(channel) ? phoneOf(contact) : undefined;
   return (allAddresses(contact).find((address) => address.channel === channel) ?? similar)?.address;
-}
-
-/** The API requires a customer. It files a message to any anonymous visitor under the address's own contact. */
-const ANONYMOUS = "visitor-00000000000000000000";
-
-async function ownerOf(channel: string, address: string): Promise<string | undefined> {
-  const { customers } = await unwrap(api.GET("/v1/contacts", { params: { query: { channel, address } } }));
-  return customers.find(({ addresses }) =>
-    addresses.some((one) => one.address.toLowerCase() === address.toLowerCase() && one.verification.verified),
-  )?.customer;
 }
 
 /** Starts an outbound conversation, optionally with a given `customer` ID. Unsent input is kept for the tab. */
@@ -48,7 +40,7 @@ export function NewConversationDialog({
   customer?: string;
 }) {
   const navigate = useNavigate();
-  const key = storageKey(`new-conversation:${customer ?? ""}`);
+  const key = storageKey(`draft:new:${customer ?? ""}`);
   const [fields, setFields] = useState(() => readStored<Fields>(key) ?? { customer, subject: "", text: "" });
   const canReadContacts = useCan("contacts:read");
   const contact = useContact(fields.customer).data;
@@ -69,12 +61,19 @@ export function NewConversationDialog({
     if (!account) return;
     const body = {
       channel: account.channel,
-      customer: fields.customer ?? ((canReadContacts && (await ownerOf(account.channel, address.trim()))) || ANONYMOUS),
+      customer: fields.customer,
       to: { account: account.name, address: address.trim() },
       attributes: account.email ? { subject: fields.subject.trim() } : undefined,
       message: { text: fields.text.trim() },
     };
-    const { conversation, receipt } = await unwrap(api.POST("/v1/conversations", { body }));
+    const { idempotencyKey = `${randomId()}-1` } = fields;
+    change({ idempotencyKey });
+    const result = await api.POST("/v1/conversations", { body, headers: { "Idempotency-Key": idempotencyKey } });
+    const { conversation, receipt } = await unwrap(result).catch((error: unknown) => {
+      if (!(error instanceof ApiError && error.code === "key_reused")) throw error;
+      change({ idempotencyKey: undefined });
+      throw new ApiError({ code: "already_sent" });
+    });
     writeStored(key, null);
     refreshLists();
     void navigate({ href: `/conversations/${conversation?.number ?? receipt.conversation}` });

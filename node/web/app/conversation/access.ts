@@ -1,5 +1,9 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 
+/** Returns whether the customer is on a phone line. A chat client can also claim the `voice` channel. */
+export const isPhoneCall = ({ channel, attributes }: Conversation) =>
+  channel === "voice" && Boolean(attributes?.["token.telephone_line"]);
+
 /** Returns what to offer the user in a conversation. The server has the last word. */
 export function accessTo(conversation: Conversation, { agent: me, permissions }: Schemas["CurrentSession"]) {
   const { assignee, live, phase, status } = conversation;
@@ -24,9 +28,11 @@ export function accessTo(conversation: Conversation, { agent: me, permissions }:
     canClaim,
     canUpdate,
     canSupervise: manages && handles && !isMine && status !== "resolved" && Boolean(assignee || role),
-    canReply: role
-      ? role === "conference" || role === "barge"
-      : isMine || canClaim || (writes && (status === "open" || canUpdate)),
+    canReply:
+      !isPhoneCall(conversation) &&
+      (role
+        ? role === "conference" || role === "barge"
+        : isMine || canClaim || (writes && (status === "open" || canUpdate))),
     canNote: mayTriage || writes || canWhisper || (handles && Boolean(conversation.mentioned?.includes(me))),
     canWhisper,
   };

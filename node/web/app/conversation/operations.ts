@@ -1,9 +1,11 @@
 import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
+import { waitForSends } from "@/composer/pending";
 import {
   api,
   command,
   conversationQuery,
   errorMessage,
+  getConversation,
   getSession,
   queryClient,
   unwrap,
@@ -14,6 +16,7 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { accessTo } from "./access";
 import { pathOf } from "./queries";
+import { affectsReplies, setAside, setsAside } from "./unseen";
 
 /** Runs an action, and shows its failure as a toast. */
 export async function attempt(action: () => unknown): Promise<void> {
@@ -29,14 +32,27 @@ export function statusSnapshot({ status, snoozed_until_ms, spam }: Conversation)
   return { status, snoozed_until_ms, spam };
 }
 
+/**
+ * Applies an update without overtaking the user's messages or hiding the customer's. Returns the states around it: a
+ * reply that it waited for may have changed `shown`. Throws an `ApiError`.
+ */
+export async function applyUpdate(shown: Conversation, update: ConversationUpdate) {
+  const id = shown.conversation;
+  const change = async () => ({ before: getConversation(id) ?? shown, after: await updateConversation(id, update) });
+  if (setsAside(update)) return setAside(shown, change);
+  // Taking a conversation back is a way to retry a failed reply.
+  if (affectsReplies(update) && update.assignee !== getSession().agent) await waitForSends(shown);
+  return change();
+}
+
 /** Applies an update, and shows `message` with an Undo button. Throws an `ApiError`. */
-export async function updateWithUndo(before: Conversation, update: ConversationUpdate, message: string): Promise<void> {
-  const after = await updateConversation(before.conversation, update);
+export async function updateWithUndo(shown: Conversation, update: ConversationUpdate, message: string): Promise<void> {
+  const { before, after } = await applyUpdate(shown, update);
   const inverse = statusSnapshot(before);
   if (after.assignee !== before.assignee || "assignee" in update) inverse.assignee = before.assignee ?? null;
   if (after.team !== before.team) inverse.team = before.team ?? null;
   if (update.queue) inverse.queue = before.queue;
-  toast(message, { undo: () => attempt(() => updateConversation(before.conversation, inverse)) });
+  toast(message, { undo: () => attempt(() => applyUpdate(after, inverse)) });
 }
 
 /** Resolves an email or messaging conversation, with Undo. */

@@ -25,8 +25,9 @@ import {
   UserRoundPlus,
   UsersRound,
 } from "lucide-react";
+import { waitForSends } from "@/composer/pending";
 import { command, updateConversation, useCan, useSession } from "@/data";
-import { t } from "@/i18n";
+import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/shell/commands";
 import { copyText } from "@/ui";
 import { accessTo } from "./access";
@@ -54,6 +55,11 @@ const PRIMARY: ActionName[] = [
   "resolve",
 ];
 
+function keywordsOf(name: ActionName): string | undefined {
+  const key = `conversation.keywords.${name}`;
+  return isMessageKey(key) ? t(key) : undefined;
+}
+
 /** Returns the actions that the user can take now, as menu sections, and the most important one. */
 export function useActions(current: Conversation, open: (overlay: Overlay) => void) {
   const access = accessTo(current, useSession());
@@ -70,6 +76,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     id: `conversation.${name}`,
     label: t(`conversation.action.${name}`),
     group: t("conversation.title"),
+    keywords: keywordsOf(name),
     icon,
     shortcut,
     run: () => (typeof run === "string" ? open(run) : attempt(run)),
@@ -78,6 +85,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const markPending = () => updateWithUndo(current, { status: "pending" }, t("conversation.done.pending", { number }));
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
   const finishWrapUp = () => command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
+  const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
   const copyLink = () => copyText(`${location.origin}/conversations/${number}`);
 
   const sections = [
@@ -106,7 +114,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canSupervise && role !== "monitor" && action("monitor", Eye, () => supervise(current, "monitor")),
       canSupervise && role !== "whisper" && action("whisper", Ear, () => supervise(current, "whisper")),
       canSupervise && role !== "barge" && action("barge", Megaphone, () => supervise(current, "barge")),
-      role && action("leave", LogOut, () => command({ type: "leave", conversation })),
+      role && action("leave", LogOut, leave),
     ],
     [
       canUpdate && action("subject", Pencil, "subject"),

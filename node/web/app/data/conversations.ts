@@ -149,7 +149,7 @@ export function markRead(conversation: string, seq: number): void {
   getConnection()
     .request({ type: "read", conversation, seq })
     .then(
-      () => refresh({ queryKey: keys.lists }),
+      () => refresh({ queryKey: keys.lists }, true),
       () => {},
     );
 }
@@ -176,6 +176,9 @@ onFrame((frame) => {
   } else if (frame.type === "read") {
     const cached = getConversation(frame.conversation);
     if (cached) write(withReceipt(cached, frame));
+  } else if (frame.type === "entry" && frame.content.kind === "channel_changed") {
+    // No `conversation` frame follows if the channel is all that has changed.
+    refresh({ queryKey: keys.conversation(frame.conversation) });
   } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
     refresh({ queryKey: keys.conversation(frame.conversation) });
   }

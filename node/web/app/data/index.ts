@@ -18,14 +18,13 @@ export {
 export { errorMessage } from "./errors";
 export {
   discardMessage,
-  type OutgoingMessage,
   retryMessage,
   sendMessage,
-  type UnsentMessage,
   useUnsent,
 } from "./messages";
 export { keys, queryClient, refresh, refreshLists } from "./queries";
 export { fallbackSignInUrl, loadSession, signInUrl, signOut } from "./session";
 export { type NamedResource, type ResourceKinds, useDirectory, useNames, useResources } from "./settings";
 export { useTranscript, useTranscripts } from "./transcripts";
-export { getSession, type Session, storageKey, useCan, useSession } from "./user";
+export { hasUnsent, type OutgoingMessage, type UnsentMessage } from "./unsent";
+export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useSession } from "./user";

@@ -38,6 +38,11 @@ export function refreshLists(): void {
   refresh({ queryKey: keys.views });
 }
 
+function refreshListsInBackground(): void {
+  refresh({ queryKey: keys.lists }, true);
+  refresh({ queryKey: keys.views });
+}
+
 function refreshSettings(): void {
   refresh({ queryKey: keys.settings });
   refresh({ queryKey: keys.views });
@@ -60,7 +65,7 @@ onFrame((frame) => {
       .catch(() => {});
     refresh({ predicate: ({ state }) => state.status === "error" });
   } else if (frame.type === "inbox_changed") {
-    if (frame.conversations) due.add(refreshLists);
+    if (frame.conversations) due.add(refreshListsInBackground);
     if (frame.settings) due.add(refreshSettings);
   }
   runDue();

@@ -1,7 +1,7 @@
 import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
 import { credential, nodes, TOKEN_KEY } from "./client";
 import { getConnection, onFrame } from "./connection";
-import { dropUnsent, restoreUnsent } from "./messages";
+import { restoreUnsent } from "./messages";
 import { observeTranscripts } from "./transcripts";
 import { getSession, type Session, storageKey } from "./user";
 
@@ -56,7 +56,7 @@ async function connect(): Promise<void> {
   credential.ended.subscribe((error) => {
     refusal = error;
     if (isSigningOut) return;
-    void (error.code === "user_changed" ? leave("/") : leave(signInUrl(), { keepDrafts: true }));
+    void leave(error.code === "user_changed" ? "/" : signInUrl(), { keepDrafts: true });
   });
   otherTabs.onmessage = ({ data }) => data === signOutMessage() && leave("/sign-in?reason=signed_out");
   addEventListener("pageshow", ({ persisted }) => persisted && verify());
@@ -99,7 +99,9 @@ export async function signOut(): Promise<void> {
 }
 
 function clearWebStorage(keepDrafts: boolean): void {
-  for (const key of Object.keys(sessionStorage)) if (key.startsWith("kaiwa:")) sessionStorage.removeItem(key);
+  const isKept = (key: string) => keepDrafts && key.includes(":draft:");
+  for (const key of Object.keys(sessionStorage))
+    if (key.startsWith("kaiwa:") && !isKept(key)) sessionStorage.removeItem(key);
   if (keepDrafts) return;
   for (const key of Object.keys(localStorage)) if (key.startsWith(storageKey(""))) localStorage.removeItem(key);
 }
@@ -110,14 +112,13 @@ async function deleteDatabases(): Promise<void> {
     if (name?.startsWith(storageKey(""))) indexedDB.deleteDatabase(name);
 }
 
-/** Loads another page, which also discards everything in memory. A user whose session expired keeps their drafts. */
+/** Loads another page, which discards everything in memory. `keepDrafts` also keeps unsent messages and files. */
 async function leave(path: string, { keepDrafts = false } = {}): Promise<void> {
   if (isLeaving) return;
   isLeaving = true;
   document.body.hidden = true;
   const fallback = nodes.current;
   getConnection().close();
-  dropUnsent();
   let origin = nodes.home;
   const checkHome = () =>
     fetch("/sign-in", { method: "HEAD" }).catch(() => {

@@ -29,8 +29,8 @@ export interface ResourceKinds {
   article: Schemas["Article"];
   assistant: Schemas["Assistant"];
   canned_response: Schemas["CannedResponse"];
-  conversation_field: Schemas["ConversationField"];
-  customer_field: Schemas["CustomerField"];
+  conversation_field: Schemas["CustomField"];
+  customer_field: Schemas["CustomField"];
   disposition: Schemas["Disposition"];
   integration: Schemas["Integration"];
   tag: Schemas["Tag"];

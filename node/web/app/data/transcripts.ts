@@ -1,4 +1,4 @@
-import { type Transcript, type TranscriptEntry, unwrap } from "@kaiwa/sdk";
+import { checkEntry, type Transcript, type TranscriptEntry, unwrap } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { useEffect, useMemo } from "react";
 import { create } from "zustand";
@@ -46,7 +46,7 @@ async function fetchEntries(conversation: string): Promise<TranscriptEntry[]> {
     const page = await unwrap(
       api.GET("/v1/conversations/{conversation}/entries", { params: { path: { conversation }, query: { after } } }),
     );
-    entries.push(...page.entries);
+    entries.push(...page.entries.map(checkEntry));
     after = page.next_after ?? undefined;
   } while (after !== undefined);
   return entries;

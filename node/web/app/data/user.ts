@@ -27,6 +27,12 @@ export function useCan(...anyOf: [Permission, ...Permission[]]): boolean {
   return useSession().permissions.some((permission) => anyOf.includes(permission));
 }
 
+/** Returns whether the user has a permission for the whole workspace, and not only for their teams' queues. */
+export function useCanInAllQueues(permission: Permission): boolean {
+  const { permissions, all_queues } = useSession();
+  return all_queues && permissions.includes(permission);
+}
+
 /** Returns a Web Storage key or IndexedDB name that belongs to the user. Its data is deleted when they sign out. */
 export function storageKey(name: string): string {
   const { tenant, agent } = getSession();

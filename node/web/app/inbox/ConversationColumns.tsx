@@ -1,6 +1,6 @@
 import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
-import { type ReactNode, Suspense, useEffect, useRef, useState } from "react";
-import { ApiError, customerName, useConversationByNumber } from "@/data";
+import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
+import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import { lazyPage } from "@/shell/lazyPage";
@@ -11,7 +11,9 @@ import {
   IconButton,
   Kbd,
   Sheet,
-  SkeletonRows,
+  Skeleton,
+  SkeletonGrid,
+  SkeletonMessages,
   useIsPhone,
   useMediaQuery,
   usePageTitle,
@@ -62,13 +64,13 @@ function Placeholder() {
 }
 
 function Unavailable({ error, onRetry }: { error: unknown; onRetry: () => void }) {
-  if (!error) return <SkeletonRows count={3} />;
+  if (!error) return <SkeletonMessages />;
   if (error instanceof ApiError && [400, 403, 404].includes(error.status ?? 0)) {
     return (
       <EmptyState icon={SearchX} title={t("inbox.notFound.title")} description={t("inbox.notFound.description")} />
     );
   }
-  return <ErrorState error={error} onRetry={onRetry} />;
+  return <ErrorState title={t("inbox.conversationError")} error={error} onRetry={onRetry} />;
 }
 
 interface ColumnProps {
@@ -87,6 +89,16 @@ function Column({ reference, isActive, onActivate, headerStart, headerEnd }: Col
     if (isActive && !element.current?.matches(":only-child, :active"))
       element.current?.scrollIntoView({ inline: "nearest", block: "nearest" });
   }, [isActive]);
+  const placeholder = (
+    <>
+      <div className={styles.emptyHeader}>
+        {headerStart}
+        <span>{!error && <Skeleton width={140} />}</span>
+        {headerEnd}
+      </div>
+      <Unavailable error={error} onRetry={refetch} />
+    </>
+  );
   return (
     <div
       ref={element}
@@ -97,7 +109,7 @@ function Column({ reference, isActive, onActivate, headerStart, headerEnd }: Col
     >
       {data ? (
         <ErrorBoundary>
-          <Suspense fallback={<SkeletonRows count={3} />}>
+          <Suspense fallback={placeholder}>
             <ConversationPane
               conversationId={data.conversation}
               isActive={isActive}
@@ -107,18 +119,22 @@ function Column({ reference, isActive, onActivate, headerStart, headerEnd }: Col
           </Suspense>
         </ErrorBoundary>
       ) : (
-        <>
-          <div className={styles.emptyHeader}>
-            {headerStart}
-            <span />
-            {headerEnd}
-          </div>
-          <Unavailable error={error} onRetry={refetch} />
-        </>
+        placeholder
       )}
     </div>
   );
 }
+
+const Panel = memo(function Panel({ id, onInsert }: { id?: string; onInsert?: () => void }) {
+  const conversation = useConversation(id).data;
+  return (
+    <ErrorBoundary key={id}>
+      <Suspense fallback={<SkeletonGrid />}>
+        {conversation && <SidePanel conversation={conversation} onInsert={onInsert} />}
+      </Suspense>
+    </ErrorBoundary>
+  );
+});
 
 interface ConversationColumnsProps {
   /** The page title while no conversation is open. */
@@ -175,17 +191,10 @@ export function ConversationColumns({
     Boolean(active && onTogglePin),
   );
 
-  const panel = conversation && (
-    <ErrorBoundary resetKey={active}>
-      <Suspense fallback={<SkeletonRows count={4} />}>
-        <SidePanel
-          key={conversation.conversation}
-          conversation={conversation}
-          onInsert={showPanel ? undefined : () => setSheetOpen(false)}
-        />
-      </Suspense>
-    </ErrorBoundary>
-  );
+  // The transcript is painted first, and the panel follows a moment later.
+  const panelId = useDeferredValue(conversation?.conversation);
+  const closeSheet = useCallback(() => setSheetOpen(false), []);
+  const panel = conversation && <Panel id={panelId} onInsert={showPanel ? undefined : closeSheet} />;
   return (
     <>
       <div className={styles.columns}>
@@ -207,7 +216,7 @@ export function ConversationColumns({
         ))}
       </div>
       {showPanel && panel && (
-        <aside aria-label={t("panel.title")} className={styles.panel}>
+        <aside aria-label={t("panel.title")} className={styles.panel} inert={panelId !== conversation.conversation}>
           {panel}
         </aside>
       )}

@@ -4,7 +4,7 @@ import { Sparkles } from "lucide-react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { customerName } from "@/data";
 import { locale, t } from "@/i18n";
-import { Badge, Properties, Property, Section } from "@/ui";
+import { Badge, Identifier, Properties, Property, Section } from "@/ui";
 import { attributeLabel, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
 import styles from "./Panel.module.css";
 
@@ -20,7 +20,7 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
       </Link>
     );
   if (name === "language" && /^[a-z]{2,3}(-[a-z]{2})?$/i.test(text)) return languages.of(text);
-  if (!isWebUrl(text)) return text;
+  if (!isWebUrl(text)) return <Identifier>{text}</Identifier>;
   return (
     <a href={text} title={text} target="_blank" rel="noreferrer" className={styles.clamp}>
       {text.replace(/^https?:\/\//i, "")}

@@ -7,7 +7,7 @@ import { NO_VALUE, ValueButton } from "./ValueButton";
 
 interface CustomFieldProps {
   label: string;
-  field: Schemas["ConversationField"];
+  field: Schemas["CustomField"];
   value?: Schemas["Attribute"];
   isDisabled: boolean;
   /** Resolves to whether the value was saved. `null` clears the field. */

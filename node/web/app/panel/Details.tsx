@@ -2,8 +2,9 @@ import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { CircleDashed, Layers, Plus, TagIcon, UsersRound } from "lucide-react";
 import { useState } from "react";
 import { accessTo } from "@/conversation/access";
+import { applyUpdate } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { errorMessage, updateConversation, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
+import { errorMessage, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import {
@@ -52,7 +53,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
 
   async function save(update: ConversationUpdate): Promise<boolean> {
     try {
-      await updateConversation(conversation.conversation, update);
+      await applyUpdate(conversation, update);
       return true;
     } catch (error) {
       toast.error(t("panel.notSaved"), { description: errorMessage(error) });

@@ -1,5 +1,5 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { useEffect, useState } from "react";
+import { startTransition, useEffect, useState } from "react";
 import { ContactCard } from "@/contacts/ContactCard";
 import { useCan, useResources } from "@/data";
 import { ErrorBoundary, SkeletonRows } from "@/ui";
@@ -22,7 +22,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   const integrations = useResources("integration").data ?? [];
   const [isSettled, setSettled] = useState(false);
   useEffect(() => {
-    const timer = setTimeout(() => setSettled(true), LOOKUP_DELAY_MS);
+    const timer = setTimeout(() => startTransition(() => setSettled(true)), LOOKUP_DELAY_MS);
     return () => clearTimeout(timer);
   }, []);
   const lookups = [

@@ -1,8 +1,9 @@
+import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
 import { explain } from "./explanation";
 
 const names = { agentName: String, queueName: String };
-const decided = {
+const decided: Schemas["Decision"] = {
   batch: 0,
   batch_gain: 0,
   policy_version: 1,
@@ -12,7 +13,8 @@ const decided = {
     { agent: "Mia", score: 1 },
   ],
   removed: [{ predicate: "skill:german", agents: 2 }],
-  tie_break: "least loaded, then longest idle; first of 2 agents to accept; moon phase",
+  tie_break: "",
+  factors: [{ code: "least_loaded" }, { code: "first_to_accept", value: "2" }, { code: "other", value: "moon phase" }],
 };
 
 test("names the agent who accepted, and keeps a reason that it does not know", () => {

@@ -21,21 +21,10 @@ function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): str
     : t("panel.excluded.attribute", { count, name: humanize(predicate) });
 }
 
-const FACTORS_WITH_VALUE = [
-  [/^assigned manually by (.+)$/, "panel.factor.manual"],
-  [/^received in a warm transfer from (.+)$/, "panel.factor.transfer"],
-  [/^transferred by (.+?)(?: during a conference)?$/, "panel.factor.transfer"],
-  [/^first of (\d+) agents to accept$/, "panel.factor.first"],
-] as const;
-
-/** Translates one clause of `tie_break`, which the router records in English. An unknown clause is quoted. */
-function factor(clause: string): string {
-  for (const [pattern, key] of FACTORS_WITH_VALUE) {
-    const value = pattern.exec(clause)?.[1];
-    if (value) return t(key, { value });
-  }
-  const key = `panel.factor.${clause.replace(/, then .*/, "").replace(/\W+/g, "_")}`;
-  return t(isMessageKey(key) ? key : "panel.factor.other", { value: clause });
+/** Translates a reason. A code from a newer server is shown as it is. */
+function factor({ code, value }: Schemas["DecisionFactor"]): string {
+  const key = `panel.factor.${code}`;
+  return isMessageKey(key) ? t(key, { value: value ?? "" }) : t("panel.factor.other", { value: humanize(code) });
 }
 
 /** Describes how a conversation reached its queue, and then why it is waiting or how its agent was chosen. */
@@ -66,7 +55,7 @@ export function explain(
       agent;
     add(
       t(phase === "offered" ? "panel.routing.offered" : "panel.routing.assigned", { name: names.agentName(chosen) }),
-      decided.tie_break.split("; ").filter(Boolean).map(factor),
+      decided.factors.map(factor),
     );
   } else {
     add(t("panel.routing.undecided"));

@@ -6,7 +6,7 @@ import { customerName, getConversation, useAgentState } from "@/data";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
 import { type Command, useCommandList, useCommands } from "@/shell/commands";
-import { ConfirmDialog, MenuItem, MenuSection, Modal } from "@/ui";
+import { ConfirmDialog, Kbd, MenuItem, MenuSection, Modal } from "@/ui";
 import styles from "./CommandMenu.module.css";
 
 function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
@@ -24,7 +24,8 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
   );
   const text = input.trim();
   const matches = [...useCommandList(), ...conversations].filter(
-    ({ label, hidden }) => !hidden && text.split(/\s+/).every((word) => contains(label, word)),
+    ({ label, keywords = "", hidden, searchOnly }) =>
+      !hidden && (text || !searchOnly) && text.split(/\s+/).every((word) => contains(`${label} ${keywords}`, word)),
   );
   if (matches.length === 0) {
     matches.push({
@@ -64,6 +65,20 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
           </MenuSection>
         ))}
       </Aria.Menu>
+      <div aria-hidden className={styles.hints}>
+        <span>
+          <Kbd shortcut="arrowup+arrowdown" />
+          {t("search.commands.move")}
+        </span>
+        <span>
+          <Kbd shortcut="enter" />
+          {t("search.commands.run")}
+        </span>
+        <span>
+          <Kbd shortcut="escape" />
+          {t("common.close")}
+        </span>
+      </div>
     </Aria.Autocomplete>
   );
 }
@@ -77,7 +92,7 @@ export function CommandMenu() {
     {
       id: "commandMenu",
       label: t("search.commands.title"),
-      group: t("inbox.title"),
+      group: t("shell.group.general"),
       shortcut: "mod+k",
       hidden: true,
       run: () => setOpen(true),

@@ -4,7 +4,7 @@ import { contactDetail, contactName } from "@/contacts/display";
 import { prefixQuery } from "@/contacts/queries";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
-import { Avatar, ErrorState } from "@/ui";
+import { Avatar, ErrorState, Identifier } from "@/ui";
 import styles from "./SearchPage.module.css";
 
 /** The first contacts that match. Renders nothing if there are none. */
@@ -27,14 +27,18 @@ export function ContactResults({ text }: { text: string }) {
           </Link>
         )}
       </div>
-      {error && <ErrorState compact error={error} onRetry={refetch} />}
+      {error && <ErrorState compact title={t("search.contactsError")} error={error} onRetry={refetch} />}
       <div className={styles.contacts}>
         {data?.customers.map((contact) => (
           <Link key={contact.customer} to="/contacts/$id" params={{ id: contact.customer }} className={styles.hit}>
             <Avatar name={contactName(contact)} />
             <div className={styles.body}>
-              <strong className="truncate">{contactName(contact)}</strong>
-              <span className={`truncate ${styles.muted}`}>{contactDetail(contact)}</span>
+              <strong className="truncate">
+                <Identifier>{contactName(contact)}</Identifier>
+              </strong>
+              <span className={`truncate ${styles.muted}`}>
+                <Identifier>{contactDetail(contact)}</Identifier>
+              </span>
             </div>
           </Link>
         ))}

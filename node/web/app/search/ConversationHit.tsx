@@ -5,12 +5,13 @@ import { customerName } from "@/data";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
 import { attributeLabel, isTechnical } from "@/panel/attributes";
-import { Avatar, channelLabel, formatDate, formatDateTime, StatusBadge, Tag } from "@/ui";
+import { Avatar, channelLabel, formatDate, formatDateTime, Identifier, StatusBadge, Tag } from "@/ui";
 import styles from "./SearchPage.module.css";
 
 type Excerpt = Schemas["SearchExcerpt"];
 
 function Highlighted({ text, highlights }: Excerpt) {
+  if (highlights.length === 0) return <Identifier>{text}</Identifier>;
   return (
     <>
       {highlights.map(({ start, end }, index) => (
@@ -54,8 +55,8 @@ export function ConversationHit({ conversation, excerpts }: Schemas["Conversatio
         ))}
         {passages.length === 0 && preview && <p className="truncate">{preview.text}</p>}
         <div className={styles.meta}>
+          {subject && <span className={styles.customer}>{inPlace(name)}</span>}
           <span>#{number}</span>
-          {subject && <span>{inPlace(name)}</span>}
           <span>{channelLabel(channel)}</span>
           <span title={formatDateTime(started_at_ms)}>{formatDate(started_at_ms)}</span>
           {assignee_name && <span>{t("inbox.row.assignee", { name: assignee_name })}</span>}

@@ -38,6 +38,7 @@ export function ConversationResults({ filter, actions }: { filter: Filter; actio
         {query.isPlaceholderData && <Spinner />}
         {actions}
       </div>
+      {pages[0]?.too_many_contacts && <Banner tone="info">{t("search.tooManyContacts")}</Banner>}
       {pages.some((page) => page.incomplete) && <Banner tone="warning">{t("search.incomplete")}</Banner>}
       {query.isPending && <SkeletonRows count={4} />}
       {hits.size > 0 && (

@@ -15,7 +15,7 @@ export function SearchBox() {
     {
       id: "search.focus",
       label: t("common.search"),
-      group: t("inbox.title"),
+      group: t("shell.group.general"),
       shortcut: "/",
       hidden: true,
       run: () => input.current?.focus(),

@@ -64,9 +64,11 @@ export function SearchPage() {
         <div className={styles.page}>
           <div className={styles.section}>
             <QueryField text={text} onSearch={(next) => change({ text: next })} />
-            <FilterChips showUnset filter={conditions} onChange={change}>
-              <DateFilter range={{ from, to }} onChange={change} />
-            </FilterChips>
+            <div className={styles.filters}>
+              <FilterChips showUnset filter={conditions} onChange={change}>
+                <DateFilter range={{ from, to }} onChange={change} />
+              </FilterChips>
+            </div>
           </div>
           {filter.text && canReadContacts && <ContactResults text={filter.text} />}
           {hasQuery ? (

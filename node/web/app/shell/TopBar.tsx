@@ -55,7 +55,7 @@ export function TopBar() {
         <span className={styles.logo}>
           <Logo size={26} />
         </span>
-        <span className="truncate">{workspace}</span>
+        {!isPhone && <span className="truncate">{workspace}</span>}
         <Isolated>
           <DemoPanel />
         </Isolated>

@@ -2,9 +2,10 @@ import { useNavigate } from "@tanstack/react-router";
 import { Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
-import { errorMessage, signOut, useSession } from "@/data";
+import { hasDrafts } from "@/composer/drafts";
+import { errorMessage, hasUnsent, signOut, useAgentState, useSession } from "@/data";
 import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
-import { Avatar, Menu, MenuItem, MenuSection, MenuSeparator, MenuTrigger, toast } from "@/ui";
+import { Avatar, ConfirmDialog, Menu, MenuItem, MenuSection, MenuSeparator, MenuTrigger, toast } from "@/ui";
 import styles from "./AppShell.module.css";
 import { useCommands } from "./commands";
 import { Isolated } from "./Isolated";
@@ -14,16 +15,23 @@ import { THEMES, usePreferences } from "./preferences";
 const ShortcutsDialog = lazy(async () => ({ default: (await import("./ShortcutsDialog")).ShortcutsDialog }));
 const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon };
 
-function signOutOrReport() {
-  signOut().catch((error) => toast.error(t("shell.signOutFailed"), { description: errorMessage(error) }));
-}
-
 export function UserMenu() {
   const { name, email } = useSession();
   const navigate = useNavigate();
   const currentTheme = usePreferences((state) => state.theme);
   const { install } = useInstallPrompt();
   const [showsHelp, setShowsHelp] = useState(false);
+  const [isConfirming, setConfirming] = useState(false);
+  const [losesText, setLosesText] = useState(false);
+  const isChatting = useAgentState(({ active }) =>
+    Object.values(active).some(({ live, phase }) => live && phase === "assigned"),
+  );
+  function requestSignOut() {
+    const hasText = hasUnsent() || hasDrafts();
+    setLosesText(hasText);
+    if (hasText || isChatting) setConfirming(true);
+    else signOut().catch((error) => toast.error(t("shell.signOutFailed"), { description: errorMessage(error) }));
+  }
   const group = t("shell.group.general");
   useCommands([
     {
@@ -42,7 +50,7 @@ export function UserMenu() {
       icon: THEME_ICONS[theme],
       run: () => usePreferences.setState({ theme }),
     })),
-    { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: signOutOrReport },
+    { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: requestSignOut },
   ]);
 
   return (
@@ -98,11 +106,21 @@ export function UserMenu() {
             ))}
           </MenuSection>
           <MenuSeparator />
-          <MenuItem icon={LogOut} onAction={signOutOrReport}>
+          <MenuItem icon={LogOut} onAction={requestSignOut}>
             {t("shell.signOut")}
           </MenuItem>
         </Menu>
       </MenuTrigger>
+      <ConfirmDialog
+        isDanger
+        title={t(losesText ? "shell.unsent.title" : "shell.chatting.title")}
+        confirmLabel={t("shell.signOut")}
+        isOpen={isConfirming}
+        onOpenChange={setConfirming}
+        onConfirm={signOut}
+      >
+        {losesText && t("shell.unsent.detail")} {isChatting && t("shell.chatting.detail")}
+      </ConfirmDialog>
       {showsHelp && (
         <Isolated onError={() => setShowsHelp(false)}>
           <ShortcutsDialog onOpenChange={setShowsHelp} />

@@ -15,6 +15,10 @@ export interface Command {
   shortcut?: string;
   /** Leaves the command out of the command menu. Holding its key repeats it. */
   hidden?: boolean;
+  /** Other translated words that find the command in the command menu. */
+  keywords?: string;
+  /** Lists the command only once the user has typed something. */
+  searchOnly?: boolean;
   /** Makes the command menu ask for confirmation. */
   destructive?: boolean;
   run: () => unknown;

@@ -4,6 +4,7 @@ import type { ReactNode } from "react";
 import { Button } from "react-aria-components";
 import { t } from "@/i18n";
 import styles from "./Badge.module.css";
+import { colorsFor } from "./color";
 import type { Tone } from "./types";
 
 /** A short state or count. */
@@ -26,18 +27,21 @@ export function Badge({
   );
 }
 
-/** A label that a user attached, with a remove button if `onRemove` is given. */
+/** A label that a user attached, colored by its text, with a remove button if `onRemove` is given. */
 export function Tag({
   children,
+  isPlain,
   onRemove,
   className,
 }: {
   children: string;
+  /** Gray, for a value that is not a category. */
+  isPlain?: boolean;
   onRemove?: () => void;
   className?: string;
 }) {
   return (
-    <span className={clsx(styles.tag, className)}>
+    <span className={clsx(styles.tag, className)} style={colorsFor(isPlain ? null : children)}>
       <span className="truncate">{children}</span>
       {onRemove && (
         <Button

@@ -53,6 +53,33 @@ export function SkeletonRows({ count = 5 }: { count?: number }) {
   );
 }
 
+/** A placeholder for a transcript. */
+export function SkeletonMessages() {
+  return (
+    <div role="progressbar" aria-label={t("common.loading")} className={styles.messages}>
+      <Skeleton width="62%" height={56} />
+      <Skeleton width="54%" height={56} />
+      <Skeleton width="38%" height={36} />
+    </div>
+  );
+}
+
+/** A placeholder for a table, or for labels and their values. `rowHeight` is in pixels. */
+export function SkeletonGrid({ rows = 6, columns = 2, rowHeight = 32 }) {
+  return (
+    <div
+      role="progressbar"
+      aria-label={t("common.loading")}
+      className={styles.grid}
+      style={{ gridTemplateColumns: `repeat(${columns}, 1fr)`, gridAutoRows: rowHeight }}
+    >
+      {[...Array(rows * columns).keys()].map((cell) => (
+        <Skeleton key={cell} width={`${45 + ((cell * 13) % 35)}%`} />
+      ))}
+    </div>
+  );
+}
+
 /** A progress bar from 0 to `maxValue`, which defaults to 100. */
 export function Progress({ label, className, ...props }: Styled<ProgressBarProps> & { label?: string }) {
   return (

@@ -69,9 +69,9 @@ export function PickerList({
   return (
     <div className={styles.picker}>
       <Aria.Autocomplete inputValue={input} onInputChange={search}>
-        <Aria.TextField type="search" aria-label={label} autoFocus className={styles.search}>
+        <Aria.TextField aria-label={label} autoFocus className={styles.search}>
           <Search className={styles.icon} />
-          <Aria.Input placeholder={placeholder ?? t("ui.searchPlaceholder")} />
+          <Aria.Input role="combobox" aria-expanded placeholder={placeholder ?? t("ui.searchPlaceholder")} />
         </Aria.TextField>
         <Aria.ListBox
           aria-label={label}

@@ -46,25 +46,27 @@ export function Toaster() {
           <Aria.UNSTABLE_Toast toast={item} className={styles.toast} data-tone={tone}>
             {tone === "success" && <CircleCheck />}
             {tone === "danger" && <CircleAlert />}
-            <Aria.UNSTABLE_ToastContent className={styles.toastText}>
-              <Aria.Text slot="title">{text}</Aria.Text>
-              {description && (
-                <Aria.Text slot="description" className={styles.description}>
-                  {description}
-                </Aria.Text>
+            <div className={styles.toastBody}>
+              <Aria.UNSTABLE_ToastContent className={styles.toastText}>
+                <Aria.Text slot="title">{text}</Aria.Text>
+                {description && (
+                  <Aria.Text slot="description" className={styles.description}>
+                    {description}
+                  </Aria.Text>
+                )}
+              </Aria.UNSTABLE_ToastContent>
+              {action && (
+                <Button
+                  size="sm"
+                  onPress={() => {
+                    queue.close(item.key);
+                    action.run();
+                  }}
+                >
+                  {action.label}
+                </Button>
               )}
-            </Aria.UNSTABLE_ToastContent>
-            {action && (
-              <Button
-                size="sm"
-                onPress={() => {
-                  queue.close(item.key);
-                  action.run();
-                }}
-              >
-                {action.label}
-              </Button>
-            )}
+            </div>
             <Button slot="close" size="sm" variant="ghost" icon={X} aria-label={t("ui.dismiss")} />
           </Aria.UNSTABLE_Toast>
         );

@@ -11,6 +11,7 @@ export * from "./Feedback";
 export { Form, SearchField, TextField, type TextFieldProps } from "./Field";
 export * from "./format";
 export * from "./hooks";
+export * from "./Identifier";
 export * from "./Kbd";
 export * from "./Layout";
 export * from "./Loading";

@@ -7,7 +7,7 @@ import { NOON_ZONE } from "../support/time";
 
 test.use({ timezoneId: NOON_ZONE, nodeEnv: { KAIWA_EGRESS__ALLOW: "127.0.0.1" } });
 
-test("an administrator goes from `kaiwa start` to a configured workspace", { tag: "@smoke" }, async ({
+test("an administrator goes from `kaiwa start` to a configured workspace", async ({
   firstRun,
   page,
   newPage,

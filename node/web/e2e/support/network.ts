@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
+import type { Page, WebSocketRoute } from "@playwright/test";
 
 /**
  * Reserves a TCP port until this process exits. The port is below the ephemeral range, so an outgoing connection
@@ -52,4 +53,22 @@ export async function startServer(handler: Handler) {
     origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     stop: () => server.close().closeAllConnections(),
   };
+}
+
+/** Proxies a page's WebSockets, so that a test can lose the server's frames or refuse connections. */
+export async function unreliableNetwork(page: Page) {
+  const sockets: WebSocketRoute[] = [];
+  const network = {
+    state: "up" as "up" | "losing responses" | "down",
+    async cut() {
+      network.state = "down";
+      for (const socket of sockets.splice(0)) await socket.close();
+    },
+  };
+  await page.routeWebSocket(/\/v1\/ws/, (socket) => {
+    if (network.state !== "up") return socket.close();
+    sockets.push(socket);
+    socket.connectToServer().onMessage((frame) => network.state === "up" && socket.send(frame));
+  });
+  return network;
 }

@@ -1,35 +1,43 @@
 //! Assigning and unassigning conversations by hand.
 
-use super::{asynchronous, offer, participants, start, status};
+use super::{offer, ownership, participants, start, status};
 use crate::command::Principal;
-use crate::event::{Event, OfferOutcome, Receipt, UnassignReason};
-use crate::ids::{AgentId, Channel, ConversationId};
+use crate::event::{OfferOutcome, Receipt, UnassignReason};
+use crate::factor::Factor;
+use crate::ids::{AgentId, ConversationId};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::draft::{Draft, must_be_connected};
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
 
-/// Lets the agent take one more conversation on `channel` even if they have no capacity for it.
-pub(crate) fn waive_capacity(d: &mut Draft<'_>, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
-    if d.agent(agent)?.supply(agent).no_capacity_for(channel).is_some() {
-        d.agent_mut(agent)?.over_capacity = true;
-        d.emit(Event::CapacityWaived { agent });
-    }
-    Ok(())
-}
-
-/// Assigns an unassigned conversation regardless of the agent's presence and load. `how` explains the choice.
-pub(crate) fn force(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
+/// Assigns a conversation at a supervisor's request, replacing any pending offer or current assignee.
+pub(crate) fn assign_manually(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: AgentId,
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
+    validate::staff(d, by)?;
     let row = d.conversation(id)?;
-    // An agent in the conference already holds a slot.
-    if !row.occupants().contains(&agent) {
-        let channel = row.channel.clone();
-        waive_capacity(d, agent, &channel)?;
+    if !row.open() {
+        return Err(validate::wrong_state(row, "open"));
     }
-    offer::explain(d, id, agent, how)?;
-    d.next_epoch(id)?;
-    offer::assign(d, id, agent)
+    if row.queue.is_none() {
+        return Err(offer::not_in_a_queue());
+    }
+    let stage = row.stage;
+    if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
+        return Err(Rejection::WrongState {
+            is: "already assigned to this agent".to_owned(),
+            needs: "unassigned or assigned to another agent".to_owned(),
+        });
+    }
+    by_hand(d, id, agent, by)?;
+    Ok(Receipt {
+        epoch: Some(d.conversation(id)?.epoch),
+        ..d.receipt_for(id)
+    })
 }
 
 /// Assigns an open conversation to `agent`, replacing any offer or assignee. The agent must be connected and have
@@ -37,7 +45,7 @@ pub(crate) fn force(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: 
 pub(crate) fn by_hand(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, by: &Principal) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (stage, channel) = (row.stage, row.channel.clone());
-    let can_wait = row.can_wait() && asynchronous::is_person(d, agent);
+    let can_wait = row.can_wait() && ownership::is_person(d, agent);
     if !can_wait {
         must_be_connected(d.agent(agent)?)?;
     }
@@ -66,7 +74,7 @@ pub(crate) fn by_hand(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, by:
         Principal::Admin(name) => name.clone(),
         Principal::Customer(customer) => customer.0.clone(),
     };
-    force(d, id, agent, format!("assigned manually by {by}"))
+    offer::force_assign(d, id, agent, Factor::Manual.with(&by))
 }
 
 /// Returns an assigned conversation to its queue. It is not routed to the same agent for the queue's `reoffer_delay_ms`.

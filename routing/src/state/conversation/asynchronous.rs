@@ -8,66 +8,24 @@
 
 use std::collections::BTreeSet;
 
-use super::{offer, start};
+use super::{offer, ownership, start};
 use crate::event::{OfferOutcome, Receipt, UnassignReason};
-use crate::ids::{AgentId, ConversationId};
+use crate::ids::ConversationId;
 use crate::rejection::Rejection;
 use crate::settings::AbsentAssignee;
 use crate::state::draft::Draft;
 use crate::state::presence;
 use crate::state::rows::agent::Agent;
-use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::conversation::{Alarm, Stage};
 use crate::view::Presence;
 
 const LIVE_ALARMS: [Alarm; 3] = [Alarm::NoReply, Alarm::IdlePause, Alarm::SilentAbandon];
 
-/// Returns whether the agent exists, is not disabled and is not a bot.
-pub(crate) fn is_person(d: &Draft<'_>, agent: AgentId) -> bool {
-    d.agent(agent)
-        .is_ok_and(|agent| !agent.disabled && !agent.settings.is_bot())
-}
-
-pub(crate) fn is_offline(d: &Draft<'_>, agent: AgentId) -> bool {
-    d.agent(agent).is_ok_and(|agent| agent.presence == Presence::Offline)
-}
-
-/// Returns whether an open conversation stays with its assignee regardless of their presence and load.
-pub(crate) fn keeps_assignee(d: &Draft<'_>, row: &Conversation) -> bool {
-    row.can_wait() && row.owner().is_some_and(|agent| is_person(d, agent))
-}
-
-/// Returns whether the agent is occupied by any conversation that they could not leave overnight.
-pub(crate) fn has_live_work(d: &Draft<'_>, agent: AgentId) -> bool {
-    let ids = (d.base().conversations_of_agent(agent)).chain(d.changes.conversations.keys().copied());
-    ids.filter_map(|id| d.conversation(id).ok())
-        .any(|row| row.occupants().contains(&agent) && !(row.owner() == Some(agent) && keeps_assignee(d, row)))
-}
-
-/// Returns the queue's rule for absent assignees, or `None` unless the conversation's assignee is offline.
-pub(crate) fn absence_rule(d: &Draft<'_>, row: &Conversation) -> Option<AbsentAssignee> {
-    row.assignee().filter(|agent| is_offline(d, *agent))?;
-    Some(d.queue(row.queue?).ok()?.settings.absent_assignee)
-}
-
-/// Applies [`AbsentAssignee::RequeueOnReply`] after the customer has written.
-pub(crate) fn customer_wrote(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    let row = d.conversation(id)?;
-    if keeps_assignee(d, row) && absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply) {
-        requeue(d, id)?;
-    }
-    Ok(())
-}
-
 /// Applies [`AbsentAssignee::RequeueAfterMs`] when its timer fires.
 pub(crate) fn assignee_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::AssigneeAbsent)?;
-    requeue(d, id)?;
+    start::requeue_from_absent(d, id)?;
     Ok(d.receipt_for(id))
-}
-
-fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    start::unassign(d, id, UnassignReason::SignedOut)?;
-    start::requeue(d, id)
 }
 
 /// Ends the offers of conversations that became asynchronous, and takes those that became live from offline assignees.
@@ -80,7 +38,7 @@ pub(crate) fn release_stranded(d: &mut Draft<'_>) -> Result<(), Rejection> {
                 offer::end(d, id, OfferOutcome::Withdrawn { why })?;
             }
             Stage::Waiting if row.held() && !row.is_live() => start::wait(d, id)?,
-            Stage::Assigned { agent, .. } if is_offline(d, agent) && !keeps_assignee(d, row) => {
+            Stage::Assigned { agent, .. } if ownership::is_offline(d, agent) && !ownership::keeps_assignee(d, row) => {
                 presence::lose(d, id, &UnassignReason::SignedOut)?;
             }
             _ => {}
@@ -95,9 +53,10 @@ pub(crate) fn apply_queue_rules(d: &mut Draft<'_>) -> Result<(), Rejection> {
         let Ok(row) = d.conversation(id) else { continue };
         let is_pick_only = |queue| d.queue(queue).is_ok_and(|queue| queue.settings.pick_only);
         let awaits_pick = row.in_queue() && !row.is_live() && row.queue.is_some_and(is_pick_only);
-        let has_live_alarms = keeps_assignee(d, row) && row.alarms.iter().any(|(alarm, _)| LIVE_ALARMS.contains(alarm));
+        let has_live_alarms =
+            ownership::keeps_assignee(d, row) && row.alarms.iter().any(|(alarm, _)| LIVE_ALARMS.contains(alarm));
         let running = row.alarm(Alarm::AssigneeAbsent);
-        let due_ms = match (row.stage, absence_rule(d, row)) {
+        let due_ms = match (row.stage, ownership::absence_rule(d, row)) {
             (Stage::Assigned { .. }, Some(AbsentAssignee::RequeueAfterMs(after_ms))) => {
                 Some(d.at_ms.saturating_add(after_ms).min(running.unwrap_or(u64::MAX)))
             }

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use super::admission::Admission;
-use super::{
-    admission, assignment, asynchronous, deferred_admission, merge, message, offer, participants, reroute, start,
-};
+use super::{admission, deferred_admission, message, offer, ownership, participants, reopening, reroute, start};
 use crate::command::Author;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -17,9 +16,6 @@ use crate::state::draft::Draft;
 use crate::state::platform::upload_limits;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
-
-/// The routing explanation of a conversation that went straight back to its assignee.
-pub(crate) const REOPENED: &str = "reopened with the same assignee";
 
 pub(crate) fn close(
     d: &mut Draft<'_>,
@@ -144,7 +140,7 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     let kept_ms = settings.as_ref().map_or(0, |(_, settings)| settings.reopen_window_ms);
     let until_ms = d.at_ms.saturating_add(kept_ms);
     let wrap_up_ms = match settings.as_ref().map(|(_, settings)| &settings.wrap_up) {
-        _ if asynchronous::keeps_assignee(d, row) => 0,
+        _ if ownership::keeps_assignee(d, row) => 0,
         Some(WrapUp::Timed { length_ms, .. }) => *length_ms,
         Some(WrapUp::Manual { longest_ms }) => *longest_ms,
         Some(WrapUp::None) | None => 0,
@@ -368,17 +364,6 @@ pub(crate) fn extend_wrap_up(
     })
 }
 
-/// Returns whether a new customer message can be added to this conversation, because it is open or can still be
-/// reopened.
-pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
-    match row.stage {
-        Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => {
-            d.at_ms <= until_ms && row.queue.is_some() && !row.is_call()
-        }
-        _ => true,
-    }
-}
-
 /// Reopens a closed conversation and queues it as a new arrival. It is briefly reserved for its last agent. An
 /// asynchronous conversation goes straight back to its assignee instead.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
@@ -412,10 +397,10 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     }
     let was_in = queue;
     let is_released =
-        *by == Author::Customer && asynchronous::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply);
+        *by == Author::Customer && ownership::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply);
     let assignee = row
         .assignee()
-        .filter(|agent| !row.is_live() && !is_released && asynchronous::is_person(d, *agent));
+        .filter(|agent| !row.is_live() && !is_released && ownership::is_person(d, *agent));
     let place = match assignee {
         Some(_) => Admission::Queue(queue),
         None => admission::again(d, queue)?,
@@ -446,7 +431,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     }
     d.enter(id, Stage::Waiting)?;
     if let Some(agent) = assignee {
-        assignment::force(d, id, agent, REOPENED.to_owned())?;
+        offer::force_assign(d, id, agent, Factor::Reopened.text().to_owned())?;
     } else {
         let last = last.filter(|agent| start::may_be_awaited(d, *agent));
         start::prefer(d, id, last.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS)))?;
@@ -461,7 +446,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 
 /// Clears what closing a conversation recorded, and announces that it is reopened. The caller must queue or assign it.
 pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    merge::separate(d, id)?;
+    reopening::unmerge(d, id)?;
     let row = d.conversation(id)?;
     let closed_ms = row
         .service
@@ -487,7 +472,7 @@ pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         row.compact();
     }
     row.service.assignee = None;
-    row.update_triage(|triage| (triage.spam, triage.is_follow_up) = (false, false));
+    row.update_triage(|triage| (triage.spam, triage.is_follow_up, triage.closure) = (false, false, None));
     // Invalidate commands that are still in flight from before the conversation was closed.
     d.next_epoch(id)?;
     d.entry(id, EntryKind::Reopened).map(drop)

@@ -3,7 +3,7 @@
 //! A merge links two conversations and copies no messages. Each transcript therefore keeps its own customer, encryption
 //! keys and retention. Neither conversation may already be merged into another, so the links cannot form a cycle.
 
-use super::{close, eviction, status, update};
+use super::{snooze, status, update};
 use crate::event::{EntryKind, Receipt};
 use crate::helpdesk::{Editor, MergeDirection};
 use crate::ids::ConversationId;
@@ -80,45 +80,9 @@ pub(crate) fn demand_attention(d: &mut Draft<'_>, id: ConversationId) -> Result<
     let row = d.conversation(id)?;
     let assignee = row.assignee();
     match row.open() {
-        true => status::wake(d, id, None)?,
+        true => snooze::wake(d, id, None)?,
         false => status::reopen(d, id, assignee)?,
     }
     d.conversation_mut(id)?.awaiting_reply = true;
-    Ok(())
-}
-
-/// Returns the conversation that receives replies to `source`. Returns `None` if `source` is not merged, or if its
-/// target can no longer be continued.
-pub(crate) fn destination(d: &Draft<'_>, source: ConversationId) -> Result<Option<ConversationId>, Rejection> {
-    let mut row = d.conversation(source)?;
-    while let Some(next) = row.triage().merged_into {
-        let Ok(target) = d.conversation(next) else {
-            let tombstone = d.stored().tombstones.rows().get(&next);
-            let may_reopen = tombstone.is_some_and(|tombstone| d.at_ms <= tombstone.reopen_until_ms);
-            eviction::require(d, (may_reopen && !d.base().keys().is_erased(next)).then_some(next))?;
-            return Ok(None);
-        };
-        row = target;
-    }
-    Ok((row.id != source && !row.triage().spam && close::may_continue(d, row)).then_some(row.id))
-}
-
-/// Asks for a merged conversation's target to be restored, so that [`separate`] can update it.
-pub(crate) fn require_target(d: &Draft<'_>, row: &Conversation) -> Result<(), Rejection> {
-    let is_stored = |id: &ConversationId| d.conversation(*id).is_err() && !d.base().keys().is_erased(*id);
-    eviction::require(d, row.triage().merged_into.filter(is_stored))
-}
-
-/// Undoes the merge of a conversation that is being reopened. An evicted target keeps its link, which grants no access.
-pub(crate) fn separate(d: &mut Draft<'_>, source: ConversationId) -> Result<(), Rejection> {
-    let Some(target) = d.conversation(source)?.triage().merged_into else {
-        return Ok(());
-    };
-    d.conversation_mut(source)?
-        .update_triage(|triage| triage.merged_into = None);
-    if d.conversation(target).is_ok() {
-        d.conversation_mut(target)?
-            .update_triage(|triage| _ = triage.merged.remove(&source));
-    }
     Ok(())
 }

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{asynchronous, close, idle, merge, participants, resume, snooze, start, status};
+use super::{close, idle, ownership, participants, reopening, resume, snooze, start};
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::settings::AbsentAssignee;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
@@ -41,7 +42,7 @@ pub(crate) fn message(
 /// Returns the conversation that receives a chat message to `id`. After a merge, that is the target only if the customer
 /// can read the answer there. Otherwise the message reopens `id`.
 fn chat_destination(d: &Draft<'_>, id: ConversationId) -> Result<ConversationId, Rejection> {
-    let Some(target) = merge::destination(d, id)? else {
+    let Some(target) = reopening::merge_target(d, id)? else {
         return Ok(id);
     };
     let row = d.conversation(target)?;
@@ -78,7 +79,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         if author != Author::Customer {
             return Err(validate::wrong_state(row, "open"));
         }
-        if row.triage().spam && close::may_continue(d, row) {
+        if row.triage().spam && reopening::may_continue(d, row) {
             // The message is kept in case staff were wrong.
             d.conversation_mut(id)?.service.ended_unanswered = true;
             let seq = Some(d.entry(id, said)?);
@@ -127,14 +128,23 @@ fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) ->
         d.conversation_mut(id)?
             .update_triage(|triage| triage.is_follow_up = false);
     }
-    status::record_wake(d, id, None)?;
-    asynchronous::customer_wrote(d, id)?;
+    snooze::record_wake(d, id, None)?;
+    requeue_on_reply(d, id)?;
     match d.conversation(id)?.stage {
         Stage::Paused { .. } => resume::continue_conversation(d, id)?,
         Stage::Scheduled => snooze::wake_on_message(d, id)?,
         _ => {}
     }
     Ok(seq)
+}
+
+/// Applies [`AbsentAssignee::RequeueOnReply`] after the customer has written.
+fn requeue_on_reply(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    if ownership::keeps_assignee(d, row) && ownership::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply) {
+        start::requeue_from_absent(d, id)?;
+    }
+    Ok(())
 }
 
 /// Appends a customer's message, marks the customer as present and awaiting a reply, and starts the no-reply timer if

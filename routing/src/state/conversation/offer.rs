@@ -10,9 +10,10 @@
 use std::sync::Arc;
 
 use super::start;
-use super::{assignment, idle, participants};
-use crate::command::{Explanation, Principal};
+use super::{idle, ownership, participants};
+use crate::command::Explanation;
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt};
+use crate::factor::Factor;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::known_bugs;
 use crate::limits;
@@ -74,7 +75,7 @@ pub(crate) fn offer_to_many(
     }
 }
 
-fn not_in_a_queue() -> Rejection {
+pub(super) fn not_in_a_queue() -> Rejection {
     Rejection::WrongState {
         is: "not in one yet".to_owned(),
         needs: "in a queue".to_owned(),
@@ -311,7 +312,7 @@ fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usiz
     }
     let before = if why.tie_break.is_empty() { "" } else { "; " };
     why.tie_break
-        .push_str(&format!("{before}first of {of} agents to accept"));
+        .extend([before, Factor::FirstToAccept.with(&of.to_string()).as_str()]);
     row.notes.explanation = Some(Arc::new(why));
     Ok(())
 }
@@ -586,7 +587,7 @@ pub(crate) fn pull(
         });
     }
     must_have_capacity(who, agent, &row.channel)?;
-    explain(d, id, agent, "self-assigned from the queue".to_owned())?;
+    explain(d, id, agent, Factor::SelfAssigned.text().to_owned())?;
     let epoch = d.next_epoch(id)?;
     assign(d, id, agent)?;
     Ok(Receipt {
@@ -595,31 +596,20 @@ pub(crate) fn pull(
     })
 }
 
-/// Assigns a conversation at a supervisor's request, replacing any pending offer or current assignee.
-pub(crate) fn assign_manually(
+/// Assigns an unassigned conversation regardless of the agent's presence and load. `how` explains the choice.
+pub(crate) fn force_assign(
     d: &mut Draft<'_>,
     id: ConversationId,
     agent: AgentId,
-    by: &Principal,
-) -> Result<Receipt, Rejection> {
-    validate::staff(d, by)?;
+    how: String,
+) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if !row.open() {
-        return Err(validate::wrong_state(row, "open"));
+    // An agent in the conference already holds a slot.
+    if !row.occupants().contains(&agent) {
+        let channel = row.channel.clone();
+        ownership::waive_capacity(d, agent, &channel)?;
     }
-    if row.queue.is_none() {
-        return Err(not_in_a_queue());
-    }
-    let stage = row.stage;
-    if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
-        return Err(Rejection::WrongState {
-            is: "already assigned to this agent".to_owned(),
-            needs: "unassigned or assigned to another agent".to_owned(),
-        });
-    }
-    assignment::by_hand(d, id, agent, by)?;
-    Ok(Receipt {
-        epoch: Some(d.conversation(id)?.epoch),
-        ..d.receipt_for(id)
-    })
+    explain(d, id, agent, how)?;
+    d.next_epoch(id)?;
+    assign(d, id, agent)
 }

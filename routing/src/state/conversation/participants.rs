@@ -19,6 +19,7 @@
 use super::{offer, start};
 use crate::command::{Body, Principal, Role};
 use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Epoch, Millis};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -234,7 +235,7 @@ pub(crate) fn complete_transfer(
         }
         Some(_) => must_be_connected(d.agent(to)?)?,
     }
-    let how = format!("received in a warm transfer from {}", offer::name_of(d, by));
+    let how = Factor::WarmTransfer.with(&offer::name_of(d, by));
     offer::explain(d, id, to, how)?;
     transfer_ownership(d, id, to, UnassignReason::Transferred)?;
     let row = d.conversation(id)?;

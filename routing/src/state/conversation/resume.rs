@@ -9,8 +9,9 @@
 //! - If the assignee is offline, away or no longer serves the channel, another agent in the conference takes over. If
 //!   there is none, the conversation is requeued at its old position for any agent.
 
-use super::{assignment, asynchronous, idle, offer, participants, snooze, start};
+use super::{idle, offer, ownership, participants, snooze, start};
 use crate::event::{AgentItemKind, EntryKind, Phase, UnassignReason};
+use crate::factor::Factor;
 use crate::ids::{AgentId, Channel, ConversationId};
 use crate::rejection::Rejection;
 use crate::settings::ReturnWhenFull;
@@ -26,7 +27,7 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     };
     let owner = d.agent(agent)?;
     let is_expected = row.triage().snooze.is_some() && owner.is_connected() && at_work(owner);
-    if is_expected || asynchronous::keeps_assignee(d, row) {
+    if is_expected || ownership::keeps_assignee(d, row) {
         return force(d, id);
     }
     if fits(d, id, agent)? {
@@ -60,7 +61,7 @@ pub(crate) fn force(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     let row = d.conversation(id)?;
     if let Stage::Paused { agent, .. } = row.stage {
         let channel = row.channel.clone();
-        assignment::waive_capacity(d, agent, &channel)?;
+        ownership::waive_capacity(d, agent, &channel)?;
     }
     return_to_owner(d, id)
 }
@@ -113,7 +114,7 @@ fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
     let queue = queue.ok_or(Rejection::NothingOutstanding)?;
     announce(d, id)?;
-    offer::explain(d, id, agent, "resumed with the same assignee after a pause".to_owned())?;
+    offer::explain(d, id, agent, Factor::Resumed.text().to_owned())?;
     let at_ms = d.at_ms;
     let row = d.enter(id, Stage::Assigned { agent, assigned_at_ms })?;
     row.offers.last_agent = Some(agent);

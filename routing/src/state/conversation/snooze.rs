@@ -13,9 +13,10 @@
 
 use std::sync::Arc;
 
-use super::{offer, start, status};
-use crate::command::{Author, Schedule, ScheduleUntil};
+use super::{offer, ownership, resume, start};
+use crate::command::{Author, Principal, Schedule, ScheduleUntil};
 use crate::event::{EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -175,10 +176,31 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     Ok(d.receipt_for(id))
 }
 
+/// Records the end of a snooze by staff, if the conversation has one.
+pub(crate) fn record_wake(d: &mut Draft<'_>, id: ConversationId, by: Option<&Principal>) -> Result<(), Rejection> {
+    if d.conversation(id)?.triage().snooze.is_some() {
+        let (by, change) = (by.cloned(), FieldChange::SnoozedUntil(None));
+        d.entry(id, EntryKind::Updated { by, change })?;
+    }
+    Ok(())
+}
+
+/// Makes a pending or snoozed conversation open, with its assignee if it has one. `by` is `None` unless staff do this.
+pub(crate) fn wake(d: &mut Draft<'_>, id: ConversationId, by: Option<&Principal>) -> Result<(), Rejection> {
+    record_wake(d, id, by)?;
+    let row = d.conversation(id)?;
+    match row.stage {
+        Stage::Paused { agent, .. } if by.is_some() && !ownership::is_offline(d, agent) => resume::force(d, id),
+        Stage::Paused { .. } => resume::continue_conversation(d, id),
+        Stage::Scheduled if row.alarm(Alarm::Scheduled).is_some() => begin(d, id, None),
+        _ => Ok(()),
+    }
+}
+
 /// Wakes a snoozed conversation when its timer fires.
 pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Scheduled)?;
-    status::wake(d, id, None)?;
+    wake(d, id, None)?;
     Ok(d.receipt_for(id))
 }
 

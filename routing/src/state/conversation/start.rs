@@ -658,3 +658,9 @@ pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
 pub(crate) fn may_be_awaited(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent).is_ok_and(|row| row.presence != Presence::Offline)
 }
+
+/// Returns a conversation to its queue because its assignee is offline.
+pub(crate) fn requeue_from_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    unassign(d, id, UnassignReason::SignedOut)?;
+    requeue(d, id)
+}

@@ -1,10 +1,12 @@
-//! The changes of status that staff make: snoozing, waking, reopening and discarding.
+//! The changes of status that staff make: snoozing, setting to pending, reopening and discarding.
 
-use super::{assignment, asynchronous, close, merge, offer, reroute, resume, snooze, start, transfer};
-use crate::command::{Principal, Schedule, ScheduleUntil};
+use super::{close, offer, ownership, reopening, reroute, snooze, start, transfer};
+use crate::command::{Author, Principal, Schedule, ScheduleUntil};
 use crate::event::{CloseOutcome, EntryKind, Event, OfferOutcome, Phase};
+use crate::factor::Factor;
 use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, ConversationId, Millis};
+use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Snooze, Stage};
@@ -19,14 +21,6 @@ pub(crate) fn record(
 ) -> Result<(), Rejection> {
     let by = by.cloned();
     d.entry(id, EntryKind::Updated { by, change }).map(drop)
-}
-
-/// Records the end of a snooze by staff, if the conversation has one.
-pub(crate) fn record_wake(d: &mut Draft<'_>, id: ConversationId, by: Option<&Principal>) -> Result<(), Rejection> {
-    match d.conversation(id)?.triage().snooze {
-        Some(_) => record(d, id, by, FieldChange::SnoozedUntil(None)),
-        None => Ok(()),
-    }
 }
 
 /// Snoozes an open conversation without telling the customer. It keeps its assignee, but not their capacity.
@@ -77,18 +71,6 @@ pub(crate) fn snooze(
     record(d, id, by, FieldChange::SnoozedUntil(Some(until_ms)))
 }
 
-/// Makes a pending or snoozed conversation open, with its assignee if it has one. `by` is `None` unless staff do this.
-pub(crate) fn wake(d: &mut Draft<'_>, id: ConversationId, by: Option<&Principal>) -> Result<(), Rejection> {
-    record_wake(d, id, by)?;
-    let row = d.conversation(id)?;
-    match row.stage {
-        Stage::Paused { agent, .. } if by.is_some() && !asynchronous::is_offline(d, agent) => resume::force(d, id),
-        Stage::Paused { .. } => resume::continue_conversation(d, id),
-        Stage::Scheduled if row.alarm(Alarm::Scheduled).is_some() => snooze::begin(d, id, None),
-        _ => Ok(()),
-    }
-}
-
 /// Makes an assigned conversation wait for its customer.
 pub(crate) fn set_pending(d: &mut Draft<'_>, id: ConversationId, by: &Principal) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
@@ -107,16 +89,44 @@ pub(crate) fn set_pending(d: &mut Draft<'_>, id: ConversationId, by: &Principal)
     Ok(())
 }
 
+/// Resolves an open conversation in a way that [`undo_or_reopen`] can undo.
+pub(crate) fn resolve(d: &mut Draft<'_>, id: ConversationId, by: &Principal) -> Result<(), Rejection> {
+    close::close(d, id, &Author::Supervisor(by.clone()), None, None)?;
+    allow_undo(d, id)
+}
+
+fn allow_undo(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    d.conversation_mut(id)?
+        .update_triage(|triage| triage.closure = Some(Box::default()));
+    Ok(())
+}
+
 /// Closes spam or a duplicate without wrap-up. It counts as neither abandoned nor resolved.
 pub(crate) fn discard(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     if d.conversation(id)?.open() {
         d.conversation_mut(id)?.resolved = false;
         close::end(d, id, CloseOutcome::Canceled)?;
+        allow_undo(d, id)?;
     }
     close::end_wrap_up(d, id)
 }
 
-/// Undoes the closing of a conversation. It goes straight to `assignee` if that is a person, and otherwise to its queue,
+/// Reopens a conversation at the request of staff. If staff closed it within [`limits::UNDO_CLOSE_MS`], the reports no
+/// longer count that closure.
+pub(crate) fn undo_or_reopen(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    assignee: Option<AgentId>,
+) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let is_recent = row.service.ended_at_ms >= Some(d.at_ms.saturating_sub(limits::UNDO_CLOSE_MS));
+    let closure = row.triage().closure.clone().filter(|_| is_recent);
+    reopen(d, id, assignee)?;
+    d.conversation_mut(id)?.update_triage(|triage| triage.closure = closure);
+    Ok(())
+}
+
+/// Reopens a closed conversation. It goes straight to `assignee` if that is a person, and otherwise to its queue,
 /// regardless of the queue's hours and limits. Earlier replies and the rating still count.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<AgentId>) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
@@ -132,19 +142,26 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<Age
     if reroute::is_needed(d, row) {
         return Err(Rejection::QueueDeleted(id));
     }
-    merge::require_target(d, row)?;
-    let assignee = assignee.filter(|agent| asynchronous::is_person(d, *agent));
-    let is_follow_up = !row.customer_present() || assignee.is_some_and(|agent| asynchronous::is_offline(d, agent));
+    reopening::require_merge_target(d, row)?;
+    let assignee = assignee.filter(|agent| ownership::is_person(d, *agent));
+    let is_follow_up = !row.customer_present() || assignee.is_some_and(|agent| ownership::is_offline(d, agent));
     let (answered, customer_spoke) = (row.has_agent_reply(), row.customer_spoke);
+    // A customer who was never called back is still waiting for the call.
+    let callback = row
+        .extras
+        .as_ref()
+        .filter(|_| !answered)
+        .and_then(|extras| extras.callback.clone());
     close::reset(d, id)?;
     let row = d.enter(id, Stage::Waiting)?;
     (row.answered, row.customer_spoke) = (answered, customer_spoke);
     row.awaiting_reply = row.service.ended_unanswered;
     row.entered = row.entered.or(Some(queue));
     row.extras_mut().promised = true;
+    row.extras_mut().callback = callback;
     row.update_triage(|triage| triage.is_follow_up = is_follow_up);
     match assignee {
-        Some(agent) => assignment::force(d, id, agent, close::REOPENED.to_owned()),
+        Some(agent) => offer::force_assign(d, id, agent, Factor::Reopened.text().to_owned()),
         None => start::requeue(d, id),
     }
 }

@@ -1,8 +1,9 @@
 //! Commands that take a conversation from its assignee or return it: pause, resume, transfer, override and the no-reply timeout.
 
-use super::{admission, assignment, asynchronous, escalate, offer, participants, resume, start, transfer_exclusion};
+use super::{admission, escalate, offer, ownership, participants, resume, start, transfer_exclusion};
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
+use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -45,7 +46,7 @@ pub(crate) fn resume(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         }
         Author::Agent { agent, epoch } => {
             validate::owner(d, id, *agent, *epoch)?;
-            if !asynchronous::keeps_assignee(d, row) {
+            if !ownership::keeps_assignee(d, row) {
                 crate::state::draft::must_be_connected(d.agent(owner)?)?;
                 offer::must_have_capacity(d.agent(owner)?, owner, &d.conversation(id)?.channel)?;
             }
@@ -82,15 +83,15 @@ pub(crate) fn transfer(
     match *target {
         // The customer is already talking to this agent, so there is nothing to offer or wait for.
         TransferTarget::Agent { agent, .. } if participants::is_in_conference(d, id, agent)? => {
-            let how = format!("transferred by {} during a conference", offer::name_of(d, by));
+            let how = Factor::ConferenceTransfer.with(&offer::name_of(d, by));
             offer::explain(d, id, agent, how)?;
             participants::transfer_ownership(d, id, agent, UnassignReason::Transferred)?;
         }
-        TransferTarget::Agent { agent, .. } if agent != from && !row.is_live() && asynchronous::is_person(d, agent) => {
-            let how = format!("transferred by {}", offer::name_of(d, by));
+        TransferTarget::Agent { agent, .. } if agent != from && !row.is_live() && ownership::is_person(d, agent) => {
+            let how = Factor::Transfer.with(&offer::name_of(d, by));
             start::unassign(d, id, UnassignReason::Transferred)?;
             d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
-            assignment::force(d, id, agent, how)?;
+            offer::force_assign(d, id, agent, how)?;
         }
         TransferTarget::Agent { agent, wait_ms } => {
             d.agent(agent)?;

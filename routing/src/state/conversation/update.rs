@@ -1,9 +1,9 @@
 //! Applies an [`Update`]: first the descriptive fields, then the queue, the assignee and the status.
 
 use super::message::{self, AttributeSource};
-use super::{assignment, close, eviction, offer, start, status};
+use super::{assignment, close, eviction, offer, snooze, start, status};
 use crate::channels::SUBJECT;
-use crate::command::{Author, Principal};
+use crate::command::Principal;
 use crate::event::{EntryKind, OfferOutcome, Receipt};
 use crate::helpdesk::{ConversationStatus, Editor, FieldChange, StatusChange, Update};
 use crate::ids::{AgentId, ConversationId, QueueId};
@@ -65,19 +65,17 @@ pub(crate) fn update(
     let is_open = d.conversation(id)?.open();
     match wanted {
         Some(StatusChange::Resolved) if update.spam == Some(true) => status::discard(d, id)?,
-        Some(StatusChange::Resolved) if is_open => {
-            _ = close::close(d, id, &Author::Supervisor(by.clone()), None, None)?
-        }
+        Some(StatusChange::Resolved) if is_open => status::resolve(d, id, by)?,
         Some(StatusChange::Resolved) | None => {}
         Some(_) if is_open => {}
-        Some(_) => status::reopen(d, id, assignee)?,
+        Some(_) => status::undo_or_reopen(d, id, assignee)?,
     }
     // Reopening drops an assignee who is a bot or was deleted.
     if is_open || update.assignee.is_some() {
         assign(d, id, by, assignee)?;
     }
     match wanted {
-        Some(StatusChange::Open) => status::wake(d, id, Some(by))?,
+        Some(StatusChange::Open) => snooze::wake(d, id, Some(by))?,
         Some(StatusChange::Pending) => status::set_pending(d, id, by)?,
         Some(StatusChange::SnoozedUntil(until_ms)) => status::snooze(d, id, Some(by), until_ms)?,
         Some(StatusChange::Resolved) | None => {}

@@ -7,7 +7,7 @@ use crate::channels::ChannelChange;
 use crate::event::{EntryKind, Receipt};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::state::conversation::{assignment, message, start};
+use crate::state::conversation::{message, ownership, start};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
@@ -32,7 +32,7 @@ pub(crate) fn change(d: &mut Draft<'_>, change: &ChannelChange) -> Result<Receip
     let channel = d.base().index.channels.share(Arc::new(change.channel.clone()));
     for agent in occupants {
         d.agent_mut(agent)?.release(&previous_channel);
-        assignment::waive_capacity(d, agent, &channel)?;
+        ownership::waive_capacity(d, agent, &channel)?;
         d.agent_mut(agent)?.take(&channel);
     }
     message::update_attributes(d, id, &change.attributes, message::AttributeSource::Client)?;

@@ -11,12 +11,13 @@ use crate::channels::{
 };
 use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
 use crate::event::{EntryKind, Event, Receipt};
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
-use crate::state::conversation::{close, eviction, merge, message};
+use crate::state::conversation::{eviction, merge, message, reopening};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
@@ -55,7 +56,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let beside: Vec<ConversationId> = d.base().conversations_of_external(came.from).collect();
     if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
         // The message may have been passed on after a merge, and its attachments must follow it.
-        let id = merge::destination(d, id)?.filter(has_it).unwrap_or(id);
+        let id = reopening::merge_target(d, id)?.filter(has_it).unwrap_or(id);
         return Ok(Receipt {
             repeated: true,
             ..d.receipt_for(id)
@@ -81,7 +82,10 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             author: author.clone(),
             body: came.body.clone(),
         };
-        if !by_program && d.conversation(id)?.triage().snooze.is_some() {
+        let row = d.conversation(id)?;
+        // The customer's colleague may answer for them, and no timer would ever end the pending status.
+        let ends_pending = matches!(author, Author::ThirdParty { .. }) && row.status() == ConversationStatus::Pending;
+        if !by_program && (row.triage().snooze.is_some() || ends_pending) {
             merge::demand_attention(d, id)?;
         }
         let receipt = message::post(d, id, said)?;
@@ -97,7 +101,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let answered = thread.filter(|id| !is_own(id) && external_author(d, *id, came.from).is_none());
     let answered = answered.map(|id| Value::Text(id.to_string()));
     let thread = thread.filter(is_own);
-    let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_continue(d, row));
+    let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| reopening::may_continue(d, row));
     let is_last = |id: &&ConversationId| {
         let row = d.conversation(**id);
         row.is_ok_and(|row| {
@@ -127,7 +131,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
             theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
         });
     // Without a thread, another customer's message may be about anything, and needs an answer of its own.
-    let target = place.map(|id| merge::destination(d, id)).transpose()?.flatten();
+    let target = place.map(|id| reopening::merge_target(d, id)).transpose()?.flatten();
     if target.as_ref().is_some_and(is_own)
         && let Some(receipt) = forward(d, place, &who, came, by_program)?
     {
@@ -214,7 +218,7 @@ fn forward(
     by_program: bool,
 ) -> Result<Option<Receipt>, Rejection> {
     let Some(source) = source else { return Ok(None) };
-    let Some(target) = merge::destination(d, source)? else {
+    let Some(target) = reopening::merge_target(d, source)? else {
         return Ok(None);
     };
     let author = if is_from_customer(d.conversation(target)?, who.customer, came) {
@@ -228,7 +232,10 @@ fn forward(
         _ = message::update_attributes(d, target, &automatic, message::AttributeSource::Client);
         Author::Customer
     } else {
-        merge::demand_attention(d, target)?;
+        // An automatic reply does not end a snooze, but only an open conversation can store it.
+        if !by_program || !d.conversation(target)?.open() {
+            merge::demand_attention(d, target)?;
+        }
         Author::ThirdParty {
             address: came.from.address.to_string(),
         }

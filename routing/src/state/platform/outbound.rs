@@ -6,11 +6,12 @@ use super::outbox;
 use crate::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
 use crate::command::{Body, Principal, Value};
 use crate::event::{Event, Receipt};
+use crate::factor::Factor;
 use crate::ids::{Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
-use crate::state::conversation::{assignment, asynchronous, message};
+use crate::state::conversation::{message, offer, ownership};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
 use crate::state::validate;
@@ -101,10 +102,10 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
     let receipt = start::begin(d, who, start.message.as_ref())?;
     if let Some(&Principal::Agent(agent)) = d.by()
         && start.schedule.is_none()
-        && asynchronous::is_person(d, agent)
+        && ownership::is_person(d, agent)
         && d.conversation(start.conversation)?.open()
     {
-        assignment::force(d, start.conversation, agent, "started the conversation".to_owned())?;
+        offer::force_assign(d, start.conversation, agent, Factor::Started.text().to_owned())?;
     }
     Ok(receipt)
 }

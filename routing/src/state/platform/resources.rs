@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
+use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::resources::{
@@ -48,6 +49,9 @@ pub(crate) fn change(
         named(resource)?;
         if resource.kind == TAG_KIND && content.is_some() {
             validate::tag(&resource.name)?;
+        }
+        if resource.kind == CONVERSATION_FIELD_KIND && content.is_some() {
+            validate::length("conversation field name", resource.name.len(), FIELD_NAME_MAX_BYTES)?;
         }
         if d.changes.resources.contains_key(resource) {
             return Err(validate::invalid(

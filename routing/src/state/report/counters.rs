@@ -2,10 +2,10 @@
 
 use super::ReportFold;
 use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
-use crate::ids::{AgentId, ConversationId};
+use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::RATING_MAX;
 use crate::repeats::{Mark, Resolution};
-use crate::report::{Subject, quarter_hour_of};
+use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 
 /// Returns whether an event contributes to any metric.
@@ -20,6 +20,23 @@ pub(super) fn counts(event: &Event) -> bool {
         | Event::RingOpened { .. }
         | Event::Rated { .. } => true,
         _ => false,
+    }
+}
+
+/// Returns the agent in whose report a closed conversation counts.
+pub(super) fn credited_agent(row: &Conversation) -> Option<AgentId> {
+    row.offers.last_agent.filter(|_| row.has_agent_reply())
+}
+
+/// Counts a conversation that closed at `at_ms`, and its resolution if it has one.
+pub(super) fn add_closure(metrics: &mut Metrics, row: &Conversation, at_ms: Millis) {
+    metrics.work.closed += 1;
+    if row.resolved {
+        let (took_ms, answered) = (row.active_ms(at_ms), row.has_agent_reply());
+        metrics.work.resolved_by_agent += u64::from(answered);
+        metrics.work.resolved_without_agent += u64::from(!answered);
+        metrics.work.resolution_ms += took_ms;
+        metrics.resolutions.record(took_ms);
     }
 }
 
@@ -121,18 +138,12 @@ impl ReportFold<'_> {
     }
 
     pub(super) fn closed(&mut self, row: &Conversation, outcome: CloseOutcome) {
-        let (took_ms, answered) = (row.active_ms(self.at_ms), row.has_agent_reply());
-        let agent = row.offers.last_agent.filter(|_| answered);
-        self.book_work(row, agent, |metrics| {
-            metrics.work.closed += 1;
-            if row.resolved {
-                metrics.work.resolved_by_agent += u64::from(answered);
-                metrics.work.resolved_without_agent += u64::from(!answered);
-                metrics.work.resolution_ms += took_ms;
-                metrics.resolutions.record(took_ms);
-            }
-        });
-        if row.resolved {
+        if row.is_discarded() {
+            return;
+        }
+        let (at_ms, agent) = (self.at_ms, credited_agent(row));
+        self.book_work(row, agent, |metrics| add_closure(metrics, row, at_ms));
+        if row.resolved && !row.triage().has_resolution_mark {
             let (queue, channel) = (row.queue, row.channel.clone());
             self.mark(row, Mark::Resolved(Resolution { queue, channel, agent }));
         }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ReportFold;
+use super::undo::HandledLeg;
 use crate::event::{Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::state::rows::conversation::{Conversation, Stage};
@@ -86,10 +87,14 @@ impl Leg {
 
 impl ReportFold<'_> {
     /// Starts, continues or ends the measurement of an agent's assignment (a leg), depending on how the conversation
-    /// changed.
-    pub(super) fn leg(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
+    /// changed. Returns the leg that closing the conversation completed, if any.
+    pub(super) fn leg(
+        &mut self,
+        before: Option<&Conversation>,
+        after: Option<&mut Conversation>,
+    ) -> Option<HandledLeg> {
         let (was, is) = (owner(before), owner(after.as_deref()));
-        let (mut leg, mut excluded_ms) = (None, 0);
+        let (mut leg, mut handled, mut excluded_ms) = (None, None, 0);
         if let (Some(row), Some((agent, _))) = (before, was) {
             let mut so_far = row.leg.as_deref().cloned().unwrap_or_default();
             so_far.settle(row, self.at_ms, self.clocks(agent));
@@ -99,9 +104,15 @@ impl ReportFold<'_> {
                 let end = self.end_of(row, is.map(|(agent, _)| agent));
                 self.end_leg(row, agent, &so_far, end);
                 excluded_ms = so_far.excluded_ms;
+                handled = (end == LegEnd::Handled).then_some(HandledLeg {
+                    agent,
+                    queue: row.queue,
+                    ended_at_ms: self.at_ms,
+                    handle_ms: so_far.all_ms(),
+                });
             }
         }
-        let Some(after) = after else { return };
+        let after = after?;
         if excluded_ms > 0 {
             after.service.served_ms = after.service.served_ms.saturating_sub(excluded_ms);
         }
@@ -111,6 +122,7 @@ impl ReportFold<'_> {
             leg = Some(new);
         }
         after.leg = leg.map(Box::new);
+        handled
     }
 
     fn end_of(&self, row: &Conversation, next: Option<AgentId>) -> LegEnd {

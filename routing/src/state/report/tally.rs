@@ -4,7 +4,7 @@
 //! A conversation's share of the tag report is a function of its row. When the share or the tags change, the old share
 //! is retracted and the new one added. Stored report rows therefore never need to be updated in place.
 
-use super::ReportFold;
+use super::{ReportFold, counters};
 use crate::event::CloseOutcome;
 use crate::ids::{Millis, QueueId};
 use crate::limits::RATING_MAX;
@@ -48,14 +48,8 @@ pub(super) fn metrics(row: &Conversation) -> Option<Metrics> {
     if let Some(wait) = service.first_wait {
         add_wait(&mut share, wait);
     }
-    if let Some(ended_ms) = service.ended_at_ms {
-        share.work.closed = 1;
-        if row.resolved {
-            share.work.resolved_by_agent = u64::from(row.has_agent_reply());
-            share.work.resolved_without_agent = u64::from(!row.has_agent_reply());
-            share.work.resolution_ms = row.active_ms(ended_ms);
-            share.resolutions.record(row.active_ms(ended_ms));
-        }
+    if let Some(ended_ms) = service.ended_at_ms.filter(|_| !row.is_discarded()) {
+        counters::add_closure(&mut share, row, ended_ms);
     }
     if matches!(row.stage, Stage::Closed { .. }) && service.served_ms > 0 {
         share.work.handled = 1;

@@ -10,14 +10,14 @@ use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
 impl ReportFold<'_> {
-    pub(super) fn visit(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
+    pub(super) fn visit(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>, is_undo: bool) {
         let Some(after) = after else { return };
         if self.outcome(after) == Some(CloseOutcome::Offline) {
             let (queue, channel) = (after.queue, after.channel.clone());
             let subject = Subject::Queue { queue, channel };
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }
-        if after.open() && !after.has_agent_reply() && before.is_some_and(|before| !before.open()) {
+        if !is_undo && after.open() && !after.has_agent_reply() && before.is_some_and(|before| !before.open()) {
             self.mark(after, Mark::Contacted);
         }
         self.batch(before, after);

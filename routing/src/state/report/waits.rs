@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::ReportFold;
 use crate::event::{CloseOutcome, Event};
 use crate::ids::{Millis, QueueId};
-use crate::report::{Metrics, Subject, quarter_hour_of};
+use crate::report::{Metrics, RowKey, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, FirstWait, Stage, WaitEnd};
 
 /// A starting point for measuring a customer's wait. Time spent snoozed or outside business hours does not count as
@@ -183,6 +183,17 @@ enum RowScope {
     Customers,
 }
 
+impl RowScope {
+    fn key(self, row: &Conversation, at_ms: Millis) -> RowKey {
+        let (quarter_ms, channel) = (quarter_hour_of(at_ms), row.channel.clone());
+        let subject = match self {
+            Self::Queue(queue) => Subject::Visits { queue, channel },
+            Self::Customers => Subject::Customers { channel },
+        };
+        RowKey { quarter_ms, subject }
+    }
+}
+
 impl ReportFold<'_> {
     pub(super) fn waits(&mut self, before: Option<&Conversation>, row: &mut Conversation) {
         let mut waits = row.waits().get();
@@ -216,6 +227,10 @@ impl ReportFold<'_> {
     /// Starts measuring the wait for a first reply if the conversation has just entered a queue or moved to a different
     /// one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
+        // An undo restored the waits that closing had canceled.
+        if waits.queue.is_some() && before.is_some_and(|before| !before.open()) {
+            return;
+        }
         // Staff reopened or moved an answered conversation, so the customer is not waiting for a first reply.
         let is_continued =
             |before: &Conversation| !before.open() || (row.owner().is_some() && before.epoch == row.epoch);
@@ -377,12 +392,30 @@ impl ReportFold<'_> {
         finished
     }
 
+    /// Continues waits that were counted as canceled. If that count has left memory, the conversation arrives again.
+    pub(super) fn restore_waits(&mut self, row: &mut Conversation, waits: &Waits) {
+        let keys: Vec<RowKey> = [
+            (RowScope::Queue(row.queue), waits.queue),
+            (RowScope::Customers, waits.customer),
+        ]
+        .into_iter()
+        .filter_map(|(of, wait)| Some(of.key(row, wait?.began?.at_ms)))
+        .collect();
+        let rows = &mut self.report.rows;
+        let is_counted = |key: &RowKey| rows.get(key).is_some_and(|metrics| metrics.visits.canceled > 0);
+        if keys.is_empty() || !keys.iter().all(is_counted) {
+            return;
+        }
+        for key in keys {
+            rows.change(key, |metrics| metrics.visits.canceled -= 1);
+        }
+        if waits.customer.is_some() {
+            row.service.first_wait = row.service.first_wait.filter(|wait| wait.end != WaitEnd::Canceled);
+        }
+        row.update_waits(|stored| *stored = (*waits).into());
+    }
+
     fn book_wait(&mut self, of: RowScope, row: &Conversation, at_ms: Millis, add: impl FnOnce(&mut Metrics)) {
-        let channel = row.channel.clone();
-        let subject = match of {
-            RowScope::Queue(queue) => Subject::Visits { queue, channel },
-            RowScope::Customers => Subject::Customers { channel },
-        };
-        self.book(quarter_hour_of(at_ms), subject, add);
+        self.report.rows.change(of.key(row, at_ms), add);
     }
 }

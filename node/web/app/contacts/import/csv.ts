@@ -52,11 +52,11 @@ export function detectEncoding(bytes: Uint8Array): string {
   return japaneseWord.test(decodeStrictly(bytes, "Shift_JIS") ?? "") ? "Shift_JIS" : "Windows-1252";
 }
 
-/** Removes what exporters add to keep a spreadsheet from evaluating a cell: `'+81…` and `="090…"`. */
+/** Removes what exporters add to keep a spreadsheet from evaluating a cell: `'+81…`, `'7001` and `="090…"`. */
 const unescapeCell = (cell: string) =>
   cell
     .trim()
-    .replace(/^'(?=[=+\-@＝＋－＠])/, "")
+    .replace(/^'(?=[\d=+\-@＝＋－＠])/, "")
     .replace(/^="(.*)"$/, "$1");
 
 export function parseSheet(bytes: Uint8Array, encoding: string): Sheet {

@@ -44,6 +44,57 @@ Ms.,Nora,Lind,Acme,Buyer,123,+46 70,a@b.example,SMTP,c@b.example`;
   });
 });
 
+test.each([
+  ["Chatwoot", "id,name,email,identifier,phone_number", "9,Nora Lind,a@b.example,70,+4670", { customer: "70" }],
+  [
+    "Intercom",
+    "Name,Email,Phone,User ID,Company name,Last seen (CEST)",
+    "Nora Lind,a@b.example,+4670,70,Acme,2026-01-02",
+    { customer: "70", company: "Acme" },
+  ],
+  [
+    "HubSpot",
+    "Record ID,First Name,Last Name,Email,Phone Number,Company Name,Associated Company",
+    "9,Nora,Lind,a@b.example,+4670,,Acme",
+    { customer: undefined, company: "Acme" },
+  ],
+  [
+    "Freshdesk",
+    "Full name,Title,Email,Work phone,Unique external ID,About",
+    "Nora Lind,Buyer,a@b.example,+4670,70,Tea",
+    { customer: "70", fields: { job_title: "Buyer", notes: "Tea" } },
+  ],
+  [
+    "Shopify",
+    "Customer ID,First Name,Last Name,Email,Default Address Company,Default Address City,Default Address Phone,Phone",
+    "'70,Nora,Lind,a@b.example,Acme,Lund,'+4671,'+4670",
+    { customer: "70", company: "Acme", fields: { location: "Lund" } },
+  ],
+  [
+    "German Outlook",
+    "Anrede,Vorname,Nachname,Ort geschäftlich,Ort privat,Telefon Firma,Telefon (privat),E-Mail-Adresse",
+    "Frau,Nora,Lind,,Lund,+4671,+4670,a@b.example",
+    { fields: { location: "Lund" } },
+  ],
+  [
+    "Google Contacts with a fax number",
+    "Name,E-mail 1 - Value,Phone 1 - Type,Phone 1 - Value,Phone 2 - Type,Phone 2 - Value",
+    "Nora Lind,a@b.example,Work Fax,+4671,Mobile,+4670",
+    {},
+  ],
+])("maps the columns of %s", (_, header, cells, expected) => {
+  const row = read(utf8(`${header}\r\n${cells}`));
+  expect(row).toMatchObject({ emails: ["a@b.example"], phones: ["+4670"], fields: { name: "Nora Lind" } });
+  expect(row).toMatchObject(expected);
+});
+
+test("a custom field's exact name wins over another product's header", () => {
+  expect(guessTargets(["user_id", "email"], [{ name: "user_id" }, { name: "email" }])).toEqual([
+    "custom:user_id",
+    "email",
+  ]);
+});
+
 test("numbers rows as a spreadsheet does, and finds an unclosed quote", () => {
   const sheet = parseSheet(utf8('a,b\n"1\n2",3\n,\n"4,5\n6,7'), "UTF-8");
   expect(sheet.rows.map(({ number }) => number)).toEqual([1, 2, 4]);

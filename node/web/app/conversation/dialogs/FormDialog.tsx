@@ -1,9 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { useMutation } from "@tanstack/react-query";
 import type { ReactNode } from "react";
 import { errorMessage } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, Dialog } from "@/ui";
+import { useSubmission } from "./useSubmission";
 
 export interface ConversationDialogProps {
   conversation: Conversation;
@@ -35,7 +35,7 @@ export function FormDialog({
   children,
   ...props
 }: FormDialogProps) {
-  const { mutate, isPending, error } = useMutation({ mutationFn: async () => onSubmit(), onSuccess: () => onClose() });
+  const { mutate, isPending, error } = useSubmission<void>(() => onSubmit(), onClose);
   const footer = (
     <>
       <Button slot="close" autoFocus={isDanger}>

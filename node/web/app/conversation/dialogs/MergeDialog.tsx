@@ -1,6 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
+import { waitForSends } from "@/composer/pending";
 import {
   api,
   cacheConversation,
@@ -36,6 +37,7 @@ export function MergeDialog({ conversation: target, onClose }: ConversationDialo
 
   async function merge() {
     if (!source) return;
+    await Promise.all([source, target].map(waitForSends));
     cacheConversation(
       await unwrap(
         api.POST("/v1/conversations/{conversation}/merge", {

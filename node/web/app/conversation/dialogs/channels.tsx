@@ -1,8 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { emailOf } from "@/contacts/display";
+import { waitForSends } from "@/composer/pending";
+import { allAddresses, emailOf } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
+import { VerificationMark } from "@/contacts/VerificationMark";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -11,6 +13,7 @@ import {
   channelLabel,
   Dialog,
   ErrorState,
+  Identifier,
   Radio,
   RadioGroup,
   Select,
@@ -73,10 +76,14 @@ export function ChannelDialog({ conversation, onClose }: ConversationDialogProps
     data?.channels
       .filter(({ current }) => !current)
       .map((option) => ({ ...option, id: `${option.account} ${option.address}` })) ?? [];
+  const contact = useContact(conversation.customer).data;
+  const verificationOf = (address: string) =>
+    contact && allAddresses(contact).find((one) => one.address === address)?.verification;
   const [choice, setChoice] = useState<string>();
   const selected = options.find(({ id }) => id === choice) ?? options[0];
   async function submit() {
     if (!selected) return;
+    await waitForSends(conversation);
     if (!conversation.assignee) await claim(conversation);
     await unwrap(
       api.POST("/v1/conversations/{conversation}/channel", {
@@ -101,7 +108,8 @@ export function ChannelDialog({ conversation, onClose }: ConversationDialogProps
         <RadioGroup aria-label={t("conversation.channel.label")} value={selected.id} onChange={setChoice}>
           {options.map(({ id, account, channel, address }) => (
             <Radio key={id} value={id} description={t("conversation.channel.via", { account })}>
-              {channelLabel(channel)} · {address}
+              {channelLabel(channel)} · <Identifier>{address}</Identifier>{" "}
+              <VerificationMark verification={verificationOf(address)} warningOnly />
             </Radio>
           ))}
         </RadioGroup>

@@ -3,7 +3,7 @@ import { useState } from "react";
 import { api, command, customerName, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { Radio, RadioGroup, TextField } from "@/ui";
-import { resolve } from "../operations";
+import { applyUpdate, resolve } from "../operations";
 import { pathOf, useQueueResources } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
 
@@ -46,7 +46,7 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
     const disposition = choice || undefined;
     if (summary !== summaryOf(current)) await saveSummary(current, summary);
     if (isWrapUp && epoch != null) await command({ type: "finish_wrap_up", conversation, epoch, disposition });
-    else if (live) await updateConversation(conversation, { status: "resolved", disposition });
+    else if (live) await applyUpdate(current, { status: "resolved", disposition });
     else await resolve(current, disposition);
   }
 
@@ -85,7 +85,7 @@ export function SpamDialog({ conversation, onClose }: ConversationDialogProps) {
       title={label}
       submitLabel={label}
       description={t("conversation.endWarning", { name: customerName(conversation) })}
-      onSubmit={() => updateConversation(conversation.conversation, { spam: true })}
+      onSubmit={() => applyUpdate(conversation, { spam: true })}
       onClose={onClose}
     />
   );

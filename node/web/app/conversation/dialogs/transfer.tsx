@@ -1,6 +1,7 @@
 import type { ConversationUpdate, Schemas } from "@kaiwa/sdk";
-import { useMutation, useQuery } from "@tanstack/react-query";
+import { useQuery } from "@tanstack/react-query";
 import { Layers, UsersRound } from "lucide-react";
+import { waitForSends } from "@/composer/pending";
 import { command, errorMessage, findTargets, serverNow, useDirectory, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } from "@/ui";
@@ -9,6 +10,7 @@ import { updateWithUndo } from "../operations";
 import { agentItem } from "../pickers";
 import styles from "./Dialogs.module.css";
 import type { ConversationDialogProps } from "./FormDialog";
+import { useSubmission } from "./useSubmission";
 
 type Choice = PickerItem & { run: () => Promise<unknown> };
 
@@ -23,10 +25,10 @@ function ChoiceDialog({
   choices: Choice[];
   onClose: () => void;
 }) {
-  const { mutate, isPending, error } = useMutation({
-    mutationFn: async (id: string) => choices.find((choice) => choice.id === id)?.run(),
-    onSuccess: () => onClose(),
-  });
+  const { mutate, isPending, error } = useSubmission(
+    (id: string) => choices.find((choice) => choice.id === id)?.run(),
+    onClose,
+  );
   return (
     <Dialog isOpen title={title} description={description} onOpenChange={onClose}>
       {error && <Banner tone="danger">{errorMessage(error)}</Banner>}
@@ -57,6 +59,7 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
   async function transfer(name: string, update: ConversationUpdate, to?: Schemas["Target"]) {
     const message = t("conversation.done.transferred", { number, name });
     if (!to || !live || current.phase !== "assigned") return updateWithUndo(current, update, message);
+    await waitForSends(current);
     // A customer is waiting, so the conversation rings instead of being assigned unnoticed.
     await command({ type: "transfer", conversation, epoch: isMine ? epoch : undefined, to });
     toast(message);

@@ -1,4 +1,4 @@
-import type { Conversation } from "@kaiwa/sdk";
+import { type Conversation, isMalformed } from "@kaiwa/sdk";
 import { type ComponentProps, memo, useMemo } from "react";
 import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
@@ -33,11 +33,14 @@ function MergedConversation({ id, title }: { id: string; title: string }) {
   );
 }
 
+const BrokenEntry = () => <p className={styles.event}>{t("conversation.brokenEntry")}</p>;
+
 type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
 const Entry = memo(function Entry({ customer, receipt, isEmail, translates, showsMerged, ...row }: EntryProps) {
   const names = useNames();
+  if (isMalformed(row.entry)) return <BrokenEntry />;
   const { content, at_ms } = row.entry;
   const author = authorOf(row.entry);
   const tone = toneOf(row.entry);
@@ -68,9 +71,8 @@ export function Entries({ conversation, rows }: { conversation: Conversation; ro
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
   const customer = customerName(conversation);
-  const fallback = <p className={styles.event}>{t("conversation.brokenEntry")}</p>;
   const elements = rows.map((row, index) => (
-    <ErrorBoundary key={row.entry.seq} resetKey={row.entry} fallback={fallback}>
+    <ErrorBoundary key={row.entry.seq} resetKey={row.entry} fallback={<BrokenEntry />}>
       <Entry
         {...row}
         startsDay={row.startsDay || index === 0}

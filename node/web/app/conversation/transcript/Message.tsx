@@ -18,7 +18,7 @@ import {
   useSession,
 } from "@/data";
 import { t } from "@/i18n";
-import { Avatar, Button, copyText, formatDateTime, formatTime, Menu, MenuItem, MenuTrigger } from "@/ui";
+import { Avatar, Button, copyText, formatDateTime, formatTime, Identifier, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { accessTo } from "../access";
 import { parseBody } from "../body";
 import { RedactDialog } from "../dialogs/RedactDialog";
@@ -57,7 +57,10 @@ function Bubble({ tone, name, at, startsGroup, isBot, menu, footer, children }: 
       {startsGroup && (
         <div className={styles.byline}>
           <Avatar name={name} size="sm" kind={isBot ? "bot" : "person"} className={styles.avatar} />
-          <strong className="truncate">{name}</strong> <Time at={at} />
+          <strong className="truncate">
+            <Identifier>{name}</Identifier>
+          </strong>{" "}
+          <Time at={at} />
         </div>
       )}
       <div className={styles.bubble} title={startsGroup ? undefined : formatDateTime(at)}>
@@ -106,7 +109,7 @@ function Undelivered({ entry: { conversation, content }, reason }: { entry: Tran
   const canResend = current && !current.merged_into && !current.spam && accessTo(current, session).canReply;
   return (
     <>
-      <Failure>{resend.error ? errorMessage(resend.error) : describeFailure(reason)}</Failure>
+      <Failure>{resend.error ? errorMessage(resend.error) : reason}</Failure>
       {canResend && content.kind === "message" && "agent" in content.author && !resend.isSuccess && (
         <div className={styles.status}>
           <Button size="sm" isPending={resend.isPending} onPress={() => resend.mutate(content.body)}>
@@ -184,7 +187,7 @@ export function Message({ row, author, tone, customer, receipt, isEmail, transla
     failure === undefined ? (
       receipt && <ReceiptMark receipt={receipt} />
     ) : (
-      <Undelivered entry={row.entry} reason={failure} />
+      <Undelivered entry={row.entry} reason={describeFailure(failure)} />
     );
   return (
     <Bubble
@@ -227,10 +230,7 @@ export function Message({ row, author, tone, customer, receipt, isEmail, transla
 /** A message of the user's that the server has not stored yet, or has rejected. */
 export function PendingMessage({ message, startsGroup }: { message: UnsentMessage; startsGroup: boolean }) {
   const { id, type, body, state, error } = message;
-  async function retry() {
-    if (type === "message") await prepareReply(message.conversation);
-    retryMessage(id);
-  }
+  const retry = () => retryMessage(id, () => type === "message" && prepareReply(message.conversation));
   const footer =
     state !== "failed" ? (
       <ReceiptMark receipt="queued" />

@@ -1,13 +1,14 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { ArrowDown } from "lucide-react";
+import { ArrowDown, ArrowUp } from "lucide-react";
 import { useEffect, useMemo } from "react";
-import { customerName, markRead, useTranscript, useTyping } from "@/data";
+import { customerName, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
-import { Button, ErrorState, SkeletonRows } from "@/ui";
+import { Button, ErrorState, SkeletonMessages } from "@/ui";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
 import { buildRows, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
+import { useReadMarker } from "./useReadMarker";
 import { useScrollWindow } from "./useScrollWindow";
 
 function Typing({ conversation }: { conversation: Conversation }) {
@@ -15,22 +16,14 @@ function Typing({ conversation }: { conversation: Conversation }) {
   return <p className={styles.typing}>{isTyping && t("conversation.typing", { name: customerName(conversation) })}</p>;
 }
 
-/** A conversation's live history. Entries are marked as read while its end is visible in a focused window. */
+/** A conversation's live history. */
 export function Transcript({ conversation }: { conversation: Conversation }) {
-  const { conversation: id, assignee } = conversation;
+  const id = conversation.conversation;
   const { entries, unsent, isLoading, error, retry } = useTranscript(id);
   const rows = useMemo(() => buildRows(entries), [entries]);
   const { ref, start, isAtEnd, hasNew, onScroll, showEarlier, scrollToEnd } = useScrollWindow(rows.length);
 
-  const lastIncoming = entries.findLast((entry) => toneOf(entry) === "incoming")?.seq;
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a mark that was refused can succeed after an assignment.
-  useEffect(() => {
-    if (!lastIncoming || !isAtEnd) return;
-    const mark = () => document.hasFocus() && markRead(id, lastIncoming);
-    mark();
-    addEventListener("focus", mark);
-    return () => removeEventListener("focus", mark);
-  }, [id, lastIncoming, isAtEnd, assignee]);
+  const showUnseen = useReadMarker(ref, conversation, entries, start);
 
   const sending = unsent.findLast(({ state }) => state === "sending")?.id;
   useEffect(() => {
@@ -53,7 +46,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
         onScroll={onScroll}
       >
         <div className={styles.content}>
-          {isLoading && <SkeletonRows count={3} />}
+          {isLoading && <SkeletonMessages />}
           {error && rows.length === 0 && <ErrorState error={error} onRetry={retry} />}
           {!isLoading && !error && rows.length === 0 && <p className={styles.event}>{t("conversation.noMessages")}</p>}
           {start > 0 && (
@@ -72,15 +65,15 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
         </div>
       </div>
       <Typing conversation={conversation} />
-      {!isAtEnd && (
+      {(!isAtEnd || showUnseen) && (
         <Button
           size="sm"
-          variant={hasNew ? "primary" : "secondary"}
-          icon={ArrowDown}
+          variant={hasNew || showUnseen ? "primary" : "secondary"}
+          icon={isAtEnd ? ArrowUp : ArrowDown}
           className={styles.jump}
-          onPress={scrollToEnd}
+          onPress={isAtEnd ? showUnseen : scrollToEnd}
         >
-          {t(hasNew ? "conversation.newMessages" : "conversation.latest")}
+          {t(hasNew || showUnseen ? "conversation.newMessages" : "conversation.latest")}
         </Button>
       )}
     </div>

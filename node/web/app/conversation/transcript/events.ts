@@ -14,11 +14,10 @@ export function partyName(party: Party, names: Names, customer = ""): string {
   return ("api_key" in party && party.api_key) || t("conversation.system");
 }
 
-/** Describes an `undelivered` entry. The server marks an unknown outcome only by the start of the reason. */
-export function describeFailure(why: string): string {
-  const reason = why.replace(/^it may have been sent: /, "");
-  const outcome = t(reason === why ? "conversation.notDelivered" : "conversation.notConfirmed");
-  return reason ? `${outcome}: ${reason}` : outcome;
+/** Describes an `undelivered` entry. */
+export function describeFailure({ why, unconfirmed }: Schemas["EntryContentUndelivered"]): string {
+  const outcome = t(unconfirmed ? "conversation.notConfirmed" : "conversation.notDelivered");
+  return why ? `${outcome}: ${why}` : outcome;
 }
 
 function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: Names): string {
@@ -86,7 +85,7 @@ export function describeEvent(content: EntryContent, names: Names): string {
     case "rated":
       return [t("conversation.event.rated", { rating: content.rating }), content.comment].filter(Boolean).join(": ");
     case "undelivered":
-      return describeFailure(content.why);
+      return describeFailure(content);
     case "sender":
       return t("conversation.from", { address: content.address });
     case "redacted":

@@ -1,4 +1,4 @@
-import type { Schemas, TranscriptEntry } from "@kaiwa/sdk";
+import { isMalformed, type Schemas, type TranscriptEntry } from "@kaiwa/sdk";
 
 /** Consecutive messages of one author form a group if they are at most this far apart. */
 const GROUP_GAP_MS = 5 * 60_000;
@@ -12,7 +12,7 @@ export interface Row {
   /** The stored original of an email. */
   source?: Schemas["EntryContentFile"];
   /** The reason why delivery failed. */
-  failure?: string;
+  failure?: Schemas["EntryContentUndelivered"];
 }
 
 /** Returns the author of a message, note, whisper or file, or `undefined` for an event. */
@@ -51,7 +51,7 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
     if (content.kind === "sender" && target) {
       Object.assign(target, { sender: content, startsGroup: true });
     } else if (content.kind === "undelivered" && target) {
-      target.failure = content.why;
+      target.failure = content;
     } else if (content.kind === "file" && content.name === "mail.eml" && lastMessage?.sender && !lastMessage.source) {
       lastMessage.source = content;
     } else {
@@ -69,7 +69,11 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
 /** Events that carry something an agent must not miss. */
 const PROMINENT = ["merged", "rated", "undelivered", "callback_requested", "channel_changed"];
 const isRoutine = (row?: Row) =>
-  row && !row.startsDay && !authorOf(row.entry) && !PROMINENT.includes(row.entry.content.kind);
+  row &&
+  !row.startsDay &&
+  !authorOf(row.entry) &&
+  !isMalformed(row.entry) &&
+  !PROMINENT.includes(row.entry.content.kind);
 
 /** Splits rows into `[start, end)` ranges. A range of several rows is a run of routine events without its last one. */
 export function foldEvents(rows: Row[]): [start: number, end: number][] {

@@ -23,13 +23,16 @@ export function useScrollWindow(count: number) {
   useLayoutEffect(() => {
     const element = ref.current;
     if (!element) return;
-    if (count !== previous.current.count) {
+    const before = previous.current;
+    // Reading a position forces a layout, which is needed only away from the end.
+    if (count !== before.count && !reading) {
+      if (before.count > 0) element.scrollTop = 0;
+    } else if (count !== before.count && start === before.start) {
       // Browsers with scroll anchoring have already compensated for the new rows.
-      const drift = previous.current.top - distanceFromTop(element);
-      if (!reading) element.scrollTop = 0;
-      else if (start === previous.current.start && Math.abs(drift) > 1) element.scrollTop += drift;
+      const drift = before.top - distanceFromTop(element);
+      if (Math.abs(drift) > 1) element.scrollTop += drift;
     }
-    previous.current = { start, count, top: distanceFromTop(element) };
+    previous.current = { start, count, top: reading ? distanceFromTop(element) : before.top };
   });
 
   const showEarlier = () => setReading({ count, ...reading, start: Math.max(0, start - PAGE_ROWS) });

@@ -1,6 +1,8 @@
 /** Runs bulk updates. Their state is outside React, so that they continue when the user leaves the view. */
 import { type Conversation, type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
 import { create } from "zustand";
+import { waitForSends } from "@/composer/pending";
+import { affectsReplies, reopenIfUnseen, setsAside } from "@/conversation/unseen";
 import { api, keys, refresh, refreshLists, serverNow, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
@@ -73,7 +75,17 @@ export async function runBulk(action: BulkAction, changes: Change[]): Promise<vo
   addEventListener("beforeunload", warnBeforeLeaving);
   advance(0, changes.length);
   const outcomes: Outcome[] = [];
-  for (const group of Map.groupBy(changes, ({ update }) => JSON.stringify(update)).values()) {
+  const ready: Change[] = [];
+  for (const change of changes) {
+    try {
+      if (affectsReplies(change.update)) await waitForSends(change.conversation);
+      ready.push(change);
+    } catch (error) {
+      outcomes.push({ ...change, error });
+      advance(1, 0);
+    }
+  }
+  for (const group of Map.groupBy(ready, ({ update }) => JSON.stringify(update)).values()) {
     while (group[0]) {
       const { update } = group[0];
       const batch = group.splice(0, BATCH_SIZE);
@@ -86,6 +98,14 @@ export async function runBulk(action: BulkAction, changes: Change[]): Promise<vo
   refresh({ queryKey: keys.conversations });
   if (outcomes.some(({ error }) => error)) useBulk.setState({ report: { action, outcomes } });
   else toast.success(t(`inbox.done.${action}`, { count: outcomes.length }), { undo: undoFor(action, outcomes) });
+  void reopenUnseen(outcomes);
+}
+
+/** Checks one conversation at a time, so that the user's next requests are not held up. */
+async function reopenUnseen(outcomes: Outcome[]): Promise<void> {
+  for (const { conversation, update, error } of outcomes) {
+    if (!error && setsAside(update)) await reopenIfUnseen(conversation, conversation.last_seq);
+  }
 }
 
 /** Returns a function that reverts the successful changes, or `undefined` if there is nothing to revert. */

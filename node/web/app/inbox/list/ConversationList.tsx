@@ -16,6 +16,7 @@ import { usePreload } from "./usePreload";
 
 const ROW_HEIGHT_PX = 81;
 const LOAD_AHEAD_ROWS = 10;
+const PRELOAD_DELAY_MS = 60;
 
 interface ConversationListProps extends ReturnType<typeof useConversationList> {
   viewId: string;
@@ -33,7 +34,7 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
     getScrollElement: () => scroller.current,
     getItemKey: useCallback((index: number) => rows[index]?.conversation ?? index, [rows]),
     estimateSize: () => ROW_HEIGHT_PX,
-    overscan: 4,
+    overscan: 2,
   });
   const items = virtualizer.getVirtualItems();
   const { hasNextPage, isError, fetchNextPage } = query;
@@ -47,10 +48,14 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
   useEffect(() => () => trim(), []);
 
   const navigate = useNavigate();
+  const preload = usePreload();
   const open = useCallback(
-    (row: Conversation) =>
-      navigate({ to: "/inbox/$view/$number", params: { view: viewId, number: referenceOf(row) }, search: true }),
-    [navigate, viewId],
+    (row: Conversation) => {
+      // The server loads the transcript while the browser renders the rest.
+      preload(row.conversation);
+      void navigate({ to: "/inbox/$view/$number", params: { view: viewId, number: referenceOf(row) }, search: true });
+    },
+    [navigate, preload, viewId],
   );
 
   // A conversation that is resolved leaves the list but stays open. "Next" is then the row that took its place.
@@ -59,7 +64,6 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
   useEffect(() => {
     if (index >= 0) lastIndex.current = index;
   }, [index]);
-  const preload = usePreload();
   function step(direction: 1 | -1) {
     const wanted = index >= 0 ? index + direction : lastIndex.current + Math.min(direction, 0);
     const target = Math.max(0, Math.min(wanted, rows.length - 1));
@@ -68,8 +72,8 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
     virtualizer.scrollToIndex(target);
     if (document.activeElement?.matches("[contenteditable]")) focusComposer(row.conversation);
     else scroller.current?.querySelector<HTMLElement>(`[data-index="${target}"] a`)?.focus({ preventScroll: true });
-    void open(row);
-    if (following) preload(following.conversation);
+    open(row);
+    if (following) preload(following.conversation, PRELOAD_DELAY_MS);
   }
   function onKeyDown(event: KeyboardEvent) {
     if (event.altKey || (event.key !== "ArrowDown" && event.key !== "ArrowUp")) return;
@@ -129,7 +133,7 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
                 aria-posinset={item.index + 1}
                 aria-setsize={hasNextPage ? -1 : rows.length}
                 style={{ top: item.start }}
-                onPointerEnter={() => preload(row.conversation)}
+                onPointerEnter={() => preload(row.conversation, PRELOAD_DELAY_MS)}
               >
                 <ErrorBoundary resetKey={row}>
                   <ConversationRow

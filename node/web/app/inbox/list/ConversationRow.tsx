@@ -9,6 +9,7 @@ import {
   Avatar,
   Badge,
   channelLabel,
+  Identifier,
   PriorityIcon,
   priorityLabel,
   priorityLevel,
@@ -56,7 +57,7 @@ interface ConversationRowProps {
   conversation: Conversation;
   isCurrent: boolean;
   isSelected: boolean;
-  /** Shows the age of the conversation instead of the age of its last message. */
+  /** Shows the age of the conversation instead of the time since its last activity. */
   showStart: boolean;
   onOpen: (conversation: Conversation) => void;
   /** Absent for users who cannot change conversations. */
@@ -71,16 +72,7 @@ export const ConversationRow = memo(function ConversationRow({
   onOpen,
   onToggle,
 }: ConversationRowProps) {
-  const {
-    conversation: id,
-    number,
-    channel,
-    subject,
-    priority,
-    preview,
-    started_at_ms,
-    assignee_name: assignee,
-  } = conversation;
+  const { conversation: id, number, channel, subject, priority, started_at_ms, assignee_name: assignee } = conversation;
   const name = customerName(conversation);
   const me = useSession().agent;
   const isUnread = Boolean(conversation.unread) && (conversation.assignee ?? me) === me && !isCurrent;
@@ -113,7 +105,9 @@ export const ConversationRow = memo(function ConversationRow({
         </span>
         <span className={styles.content}>
           <span className={styles.line}>
-            <span className={clsx("truncate", styles.name)}>{name}</span>
+            <span className={clsx("truncate", styles.name)}>
+              <Identifier>{name}</Identifier>
+            </span>
             <span className={styles.tags} title={conversation.tags?.join(", ")}>
               {conversation.tags?.map((tag) => (
                 <Tag key={tag} className={styles.tag}>
@@ -135,7 +129,7 @@ export const ConversationRow = memo(function ConversationRow({
             )}
             <RelativeTime
               compact
-              at={showStart ? started_at_ms : (preview?.at_ms ?? started_at_ms)}
+              at={showStart ? started_at_ms : (conversation.updated_at_ms ?? started_at_ms)}
               className={styles.time}
             />
           </span>

@@ -141,6 +141,11 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           {t("inbox.list.outdated")}
         </Banner>
       )}
+      {query.data?.pages[0]?.too_many_contacts && (
+        <Banner tone="info" className={styles.banner}>
+          {t("search.tooManyContacts")}
+        </Banner>
+      )}
       {query.data?.pages.some((page) => page.incomplete) && (
         <Banner tone="warning" className={styles.banner}>
           {t("search.incomplete")}

@@ -1,10 +1,8 @@
 import { useCallback, useEffect, useRef } from "react";
 import { getConnection } from "@/data";
 
-const HOVER_INTENT_MS = 60;
-
 /** Returns a function that loads the transcript most likely to be opened next. Each call replaces the previous one. */
-export function usePreload(): (conversation: string) => void {
+export function usePreload(): (conversation: string, delayMs?: number) => void {
   const pending = useRef<{ timer?: number; release?: () => void }>({});
   useEffect(
     () => () => {
@@ -14,12 +12,14 @@ export function usePreload(): (conversation: string) => void {
     },
     [],
   );
-  return useCallback((conversation) => {
-    clearTimeout(pending.current.timer);
-    pending.current.timer = window.setTimeout(() => {
+  return useCallback((conversation, delayMs) => {
+    const follow = () => {
       const previous = pending.current.release;
       pending.current.release = getConnection().transcripts.follow(conversation);
       previous?.();
-    }, HOVER_INTENT_MS);
+    };
+    clearTimeout(pending.current.timer);
+    if (delayMs) pending.current.timer = window.setTimeout(follow, delayMs);
+    else follow();
   }, []);
 }

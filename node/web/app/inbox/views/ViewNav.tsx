@@ -1,5 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { ChevronDown, Plus } from "lucide-react";
+import { memo } from "react";
 import { t } from "@/i18n";
 import { ChannelIcon, ErrorState, formatNumber, Skeleton } from "@/ui";
 import { prefetchList } from "../list/queries";
@@ -15,7 +16,7 @@ function groupOf({ kind, shared }: View) {
   return shared ? "shared" : "personal";
 }
 
-function ViewLink({ view, onNavigate }: { view: View; onNavigate?: () => void }) {
+const ViewLink = memo(function ViewLink({ view, onNavigate }: { view: View; onNavigate?: () => void }) {
   const Icon = viewIcon(view);
   const prefetch = () => prefetchList(view.filter);
   return (
@@ -34,7 +35,7 @@ function ViewLink({ view, onNavigate }: { view: View; onNavigate?: () => void })
       {view.count ? <span className={styles.count}>{formatNumber(view.count, { notation: "compact" })}</span> : null}
     </Link>
   );
-}
+});
 
 /** All views, grouped by kind. */
 export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onCreate: () => void }) {
@@ -76,9 +77,10 @@ export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onC
 /** The most used views in one row, for windows that have no room for `ViewNav`. */
 export function ViewTabs() {
   const views = useViews().data?.filter(({ id }) => ["mine", "unassigned", "all"].includes(id));
+  if (!views) return null;
   return (
     <nav aria-label={t("inbox.views.title")} className={styles.tabs}>
-      {views?.map((view) => (
+      {views.map((view) => (
         <ViewLink key={view.id} view={view} />
       ))}
     </nav>

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Alarm, Conversation, Stage};
-use crate::event::Phase;
+use crate::event::{CloseOutcome, Phase};
 use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
+use crate::state::report::Closure;
 use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +24,10 @@ pub(crate) struct Triage {
     pub original_topic: Option<u32>,
     /// The agent who last gave the conversation away, and the length of the transcript afterward.
     pub undo: Option<(AgentId, Seq)>,
+    /// The record from which a closure by staff can be taken out of the reports.
+    pub closure: Option<Box<Closure>>,
+    /// Whether an undone resolution is already marked for first contact resolution, so that the next one must not be.
+    pub has_resolution_mark: bool,
 }
 
 /// A snooze by staff. The stage is `Paused` with an assignee and `Scheduled` without one. [`Alarm::Scheduled`] ends it.
@@ -68,6 +73,12 @@ impl Conversation {
             true => self.owner(),
             false => self.service.assignee,
         }
+    }
+
+    /// Returns whether the conversation was canceled as spam or as a duplicate.
+    pub(crate) fn is_discarded(&self) -> bool {
+        let triage = self.triage();
+        (triage.spam || triage.merged_into.is_some()) && self.service.outcome == Some(CloseOutcome::Canceled)
     }
 
     pub(crate) fn status(&self) -> ConversationStatus {

@@ -1,0 +1,58 @@
+import type { Conversation, TranscriptEntry } from "@kaiwa/sdk";
+import { type RefObject, useEffect, useState } from "react";
+import { markRead, readCursor, useSession } from "@/data";
+import { seenUntil } from "../unseen";
+import { toneOf } from "./rows";
+
+const lastIncomingIn = (log: HTMLElement | null) =>
+  [...(log?.querySelectorAll(":scope > div > article[data-kind=incoming]") ?? [])].at(-1);
+
+/**
+ * Marks a conversation as read when its latest incoming message is on screen in a focused window. While that message is
+ * new and off screen, returns a function that scrolls to it. `start` is the index of the first rendered row.
+ */
+export function useReadMarker(
+  log: RefObject<HTMLElement | null>,
+  conversation: Conversation,
+  entries: TranscriptEntry[],
+  start: number,
+): (() => void) | undefined {
+  const { conversation: id, assignee } = conversation;
+  const isMine = useSession().agent === assignee;
+  const incoming = entries.findLast((entry) => toneOf(entry) === "incoming")?.seq ?? 0;
+  // A merge brings in the messages of another conversation.
+  const seq = Math.max(incoming, entries.findLast(({ content }) => content.kind === "merged")?.seq ?? 0);
+  const [openedAt] = useState(conversation.last_seq);
+  const [shown, setShown] = useState(0);
+  const [hidden, setHidden] = useState(0);
+
+  // biome-ignore lint/correctness/useExhaustiveDependencies: earlier rows can include the message.
+  useEffect(() => {
+    const message = lastIncomingIn(log.current);
+    if (!message) return;
+    const observer = new IntersectionObserver((changes) =>
+      changes.some(({ isIntersecting }) => isIntersecting) ? setShown(incoming) : setHidden(incoming),
+    );
+    observer.observe(message);
+    return () => observer.disconnect();
+  }, [log, incoming, start]);
+
+  useEffect(() => {
+    seenUntil.set(id, Math.max(openedAt, shown));
+    return () => void seenUntil.delete(id);
+  }, [id, openedAt, shown]);
+
+  const isShown = shown >= incoming;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a mark that was refused can succeed after an assignment.
+  useEffect(() => {
+    if (!isShown) return;
+    const mark = () => document.hasFocus() && markRead(id, seq);
+    mark();
+    addEventListener("focus", mark);
+    return () => removeEventListener("focus", mark);
+  }, [id, seq, isShown, assignee]);
+
+  const isNew = incoming > openedAt || (isMine && incoming > readCursor(conversation));
+  if (isShown || hidden !== incoming || !isNew) return undefined;
+  return () => lastIncomingIn(log.current)?.scrollIntoView({ block: "nearest" });
+}

@@ -1,0 +1,66 @@
+// A customer's message wakes a conversation only if it follows the change of status. One that arrives between the
+// user's decision and that change would be hidden, so the client looks for it afterward.
+
+import { type Conversation, type ConversationUpdate, checkEntry, type TranscriptEntry } from "@kaiwa/sdk";
+import { getDrafts, hasContent } from "@/composer/drafts";
+import { waitForSends } from "@/composer/pending";
+import { ApiError, api, getConnection, getConversation, unwrap, updateConversation } from "@/data";
+import { t } from "@/i18n";
+import { toast } from "@/ui";
+import { toneOf } from "./transcript/rows";
+
+/** For each open transcript, the sequence number after which incoming messages are new to the user. */
+export const seenUntil = new Map<string, number>();
+
+/** Returns whether an update takes a conversation out of the open views although its customer still matters. */
+export const setsAside = ({ status, spam }: ConversationUpdate) => Boolean(status && status !== "open" && !spam);
+
+/** Returns whether an update can end the user's right to reply. */
+export const affectsReplies = (update: ConversationUpdate) =>
+  setsAside(update) || Boolean(update.spam || update.queue) || update.assignee !== undefined;
+
+const isIncoming = (entry: TranscriptEntry) =>
+  toneOf(entry) === "incoming" && !(entry.content.kind === "file" && entry.content.name === "mail.eml");
+
+function hasReceived(id: string, seen: number): boolean {
+  const { entries } = getConnection().transcripts.get(id);
+  return entries.some((entry) => entry.seq > seen && isIncoming(entry));
+}
+
+async function hasStored(conversation: string, after: number): Promise<boolean> {
+  const params = { path: { conversation }, query: { after } };
+  const { entries, next_after } = await unwrap(api.GET("/v1/conversations/{conversation}/entries", { params }));
+  return entries.map(checkEntry).some(isIncoming) || (next_after != null && hasStored(conversation, next_after));
+}
+
+/** Reopens a conversation that was just set aside, and says so, if it has a message after `seen`. Never rejects. */
+export async function reopenIfUnseen({ conversation, number, assignee }: Conversation, seen: number): Promise<void> {
+  let isFound = false;
+  try {
+    isFound = hasReceived(conversation, seen) || (await hasStored(conversation, seen));
+    if (!isFound) return;
+    await updateConversation(conversation, { status: "open", ...(assignee && { assignee, if_unassigned: true }) });
+    toast.error(t("conversation.unseen.reopened", { number }));
+  } catch (error) {
+    // Some roles lose access to a conversation by resolving it.
+    if (!isFound && error instanceof ApiError && error.status === 404) return;
+    toast.error(t(isFound ? "conversation.unseen.found" : "conversation.unseen.unknown", { number }));
+  }
+}
+
+/**
+ * Runs a change that resolves, snoozes or marks as pending, after the user's own messages. Throws `unsent_message` or
+ * `unseen_message` instead of running it, and reverts it later if it has crossed a customer's message.
+ */
+export async function setAside<T>(shown: Conversation, change: () => Promise<T>): Promise<T> {
+  const id = shown.conversation;
+  const seen = seenUntil.get(id) ?? shown.last_seq;
+  await waitForSends(shown);
+  if (hasReceived(id, seen)) throw new ApiError({ code: "unseen_message", detail: `#${shown.number}` });
+  const before = getConversation(id) ?? shown;
+  const result = await change();
+  void reopenIfUnseen(before, seen);
+  // A reload during an upload turns a reply back into a draft, which the user may take for sent.
+  if (hasContent(getDrafts(id).reply)) toast.error(t("conversation.draftNotSent", { number: shown.number }));
+  return result;
+}

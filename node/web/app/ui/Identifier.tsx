@@ -1,0 +1,17 @@
+import { lazy, Suspense } from "react";
+
+// The numbering plans are large, so they load with the first number. If that fails, numbers stay unformatted.
+const PhoneNumber = lazy(async () => {
+  const library = await import("./phone").catch(() => undefined);
+  return { default: ({ number }: { number: string }) => library?.formatPhone(number) ?? number };
+});
+
+/** A name or an address. If it is a phone number in E.164 format, its digits are grouped as in its country. */
+export function Identifier({ children: text }: { children: string }) {
+  if (!/^\+\d{7,15}$/.test(text)) return text;
+  return (
+    <Suspense fallback={text}>
+      <PhoneNumber number={text} />
+    </Suspense>
+  );
+}

@@ -1,0 +1,46 @@
+//! Decides when a conversation stays with an assignee who is offline or at capacity.
+
+use crate::event::Event;
+use crate::ids::{AgentId, Channel};
+use crate::rejection::Rejection;
+use crate::settings::AbsentAssignee;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Conversation;
+use crate::view::Presence;
+
+/// Returns whether the agent exists, is not disabled and is not a bot.
+pub(crate) fn is_person(d: &Draft<'_>, agent: AgentId) -> bool {
+    d.agent(agent)
+        .is_ok_and(|agent| !agent.disabled && !agent.settings.is_bot())
+}
+
+pub(crate) fn is_offline(d: &Draft<'_>, agent: AgentId) -> bool {
+    d.agent(agent).is_ok_and(|agent| agent.presence == Presence::Offline)
+}
+
+/// Returns whether an open conversation stays with its assignee regardless of their presence and load.
+pub(crate) fn keeps_assignee(d: &Draft<'_>, row: &Conversation) -> bool {
+    row.can_wait() && row.owner().is_some_and(|agent| is_person(d, agent))
+}
+
+/// Returns whether the agent is occupied by any conversation that they could not leave overnight.
+pub(crate) fn has_live_work(d: &Draft<'_>, agent: AgentId) -> bool {
+    let ids = (d.base().conversations_of_agent(agent)).chain(d.changes.conversations.keys().copied());
+    ids.filter_map(|id| d.conversation(id).ok())
+        .any(|row| row.occupants().contains(&agent) && !(row.owner() == Some(agent) && keeps_assignee(d, row)))
+}
+
+/// Returns the queue's rule for absent assignees, or `None` unless the conversation's assignee is offline.
+pub(crate) fn absence_rule(d: &Draft<'_>, row: &Conversation) -> Option<AbsentAssignee> {
+    row.assignee().filter(|agent| is_offline(d, *agent))?;
+    Some(d.queue(row.queue?).ok()?.settings.absent_assignee)
+}
+
+/// Lets the agent take one more conversation on `channel` even if they have no capacity for it.
+pub(crate) fn waive_capacity(d: &mut Draft<'_>, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
+    if d.agent(agent)?.supply(agent).no_capacity_for(channel).is_some() {
+        d.agent_mut(agent)?.over_capacity = true;
+        d.emit(Event::CapacityWaived { agent });
+    }
+    Ok(())
+}

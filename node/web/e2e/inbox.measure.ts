@@ -1,7 +1,7 @@
 // Measures the inbox: navigation as history grows, typing with 20 chats, and the tab's memory under traffic.
 
 import { setTimeout as delay } from "node:timers/promises";
-import { expect, importHistory, type Page, type Schemas, type Staff, test, waitFor } from "./support";
+import { expect, importHistory, type Page, type Staff, test, waitFor } from "./support";
 import { Cluster } from "./support/cluster";
 import { conversationPane } from "./support/conversation";
 import { percentile } from "./support/statistics";

@@ -22,7 +22,9 @@ test("views and counts stay exact with a backlog of thousands", async ({ cluster
     const { views } = await sue.get<Schemas["ViewList"]>("/v1/views");
     return Object.fromEntries(views.map(({ name, count }) => [name, count]));
   };
-  await expect.poll(counts, { timeout: 120_000 }).toMatchObject({ Mine: 0, Unassigned: BACKLOG, Billing: BACKLOG / 10 });
+  await expect
+    .poll(counts, { timeout: 120_000 })
+    .toMatchObject({ Mine: 0, Unassigned: BACKLOG, Billing: BACKLOG / 10 });
   const metrics = await cluster.adminOf(cluster.running).get<string>("/metrics");
   expect(metrics).toMatch(/^kaiwa_inbox_queries_total\{.*"index".*\} [1-9]/m);
 

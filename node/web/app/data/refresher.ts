@@ -5,7 +5,9 @@ const PAUSE_PER_PAGE_MS = 1000;
 
 function pauseOf({ state }: Query): number {
   const pages = (state.data as Partial<InfiniteData<unknown>> | undefined)?.pages?.length ?? 1;
-  return state.dataUpdatedAt + (pages - 1) * PAUSE_PER_PAGE_MS - Date.now();
+  const age = Date.now() - state.dataUpdatedAt;
+  // The age is negative after the clock was set back.
+  return age < 0 ? 0 : (pages - 1) * PAUSE_PER_PAGE_MS - age;
 }
 
 /**

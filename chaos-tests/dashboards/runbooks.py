@@ -114,7 +114,7 @@ class Cluster:
         self.encryption = f'[encryption]\nkeys = [{{ name = "check", key = "{secrets.token_hex(32)}" }}]\n'
         self.nodes = [Server(kaiwa, folder, number, more=self.encryption) for number in (1, 2, 3)]
         one, two, three = self.nodes
-        one.file.write_text(one.file.read_text().replace("[tls]", https + "[tls]"))
+        one.file.write_text(one.file.read_text().replace("[node]\n", "[node]\n" + https))
         three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
         for node in self.nodes:
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"

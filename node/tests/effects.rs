@@ -4,7 +4,7 @@
 //! Customers send messages through an HTTP channel, a bot echoes each one, and a fake messaging provider records the
 //! replies. A recorded reply proves that both the bot call and the outbound delivery happened.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -75,7 +75,7 @@ channel = "sms"
 secrets = { key = "provider" }
 signature = { header = "?key", algorithm = "secret", secret = "key" }
 receive = { id = "event.id", from = "event.from", text = "event.text" }
-send = { url = "'$PEER/send'", body = "{'to': to, 'text': text}", idempotent = $IDEMPOTENT }
+send = { url = "'$PEER/send'", body = "{'to': to, 'text': text, 'key': key}", idempotent = $IDEMPOTENT }
 "#;
 
 const ACTIVE_ACTORS: (&str, &str) = ("kaiwa_actors", "actor_type=\"conversation\"");
@@ -94,6 +94,8 @@ struct Peer {
     conversations: BTreeMap<String, String>,
     /// The replies that the fake messaging provider accepted, by customer and in order of arrival.
     replies: BTreeMap<String, Vec<String>>,
+    /// The idempotency keys of the accepted replies, if the provider deduplicates.
+    keys: Option<BTreeSet<String>>,
     is_provider_down: bool,
     rejected: usize,
 }
@@ -111,13 +113,15 @@ async fn bot(State(peer): State<SharedPeer>, Json(turn): Json<Value>) -> Json<Va
 
 async fn provider(State(peer): State<SharedPeer>, body: String) -> StatusCode {
     let message: Value = serde_json::from_str(&body).unwrap();
-    let [to, text] = ["to", "text"].map(|field| message[field].as_str().unwrap().to_owned());
+    let [to, text, key] = ["to", "text", "key"].map(|field| message[field].as_str().unwrap().to_owned());
     let mut peer = peer.lock();
     if peer.is_provider_down {
         peer.rejected += 1;
         return StatusCode::SERVICE_UNAVAILABLE;
     }
-    peer.replies.entry(to).or_default().push(text);
+    if peer.keys.as_mut().is_none_or(|keys| keys.insert(key)) {
+        peer.replies.entry(to).or_default().push(text);
+    }
     StatusCode::OK
 }
 
@@ -148,6 +152,7 @@ impl Drop for World {
 impl World {
     async fn start(is_idempotent: bool) -> Self {
         let peer = SharedPeer::default();
+        peer.lock().keys = is_idempotent.then(BTreeSet::new);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let routes = Router::new().route("/bot", post(bot)).route("/send", post(provider));

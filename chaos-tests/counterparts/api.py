@@ -48,8 +48,8 @@ RULES = [
     "must be ordered by their delay",
     "a rule needs at least one part",
     "no_channel_account",
-    "cannot be combined with",
-    "`from_ms` must be before `until_ms`, and the time range must not exceed",
+    "cannot be combined",
+    "`from_ms` must be before `until_ms`",
     "`text` must contain at least one word",
     "`attributes` must be a JSON object",
     "attribute key:",
@@ -60,6 +60,13 @@ RULES = [
     "no_queue",
     "unknown_version",
     "bad_cursor",
+    "the cursor is not valid for this query",
+    "destination_not_allowed",
+    "team `",
+    "is not a known country",
+    "or `me` for a person",
+    "`day` must be a date",
+    "evict_after_ms: must be from one second to one hour",
     "unknown contact field",
     "replay_failed",
     "unknown_driver",
@@ -105,6 +112,7 @@ import re
 import schemathesis
 
 schemathesis.serializer.alias("application/offset+octet-stream", "application/octet-stream")
+schemathesis.serializer.alias("application/x-ndjson", "application/json")
 
 RULES = {RULES}
 
@@ -157,6 +165,8 @@ def configuration(node, tenant):
         node.run("tenant", "load", file)
         own = next(each["id"] for each in node.ask("GET", "/v1/admin/tenants")["tenants"] if each["name"] == f"spare-{number}")
         text += f'[[operations]]\ninclude-name = "{operation}"\nparameters = {{ "path.tenant" = "{own}", "query.confirm" = "spare-{number}" }}\n'
+    # An import reports invalid lines in a successful response.
+    text += '[[operations]]\ninclude-path-regex = "/import/conversations$"\nchecks.negative_data_rejection.enabled = false\n'
     return text
 
 

@@ -420,14 +420,15 @@ pub async fn backup(
 #[serde(deny_unknown_fields)]
 pub struct BackupObjectParams {
     /// The ID of the tenant that owns the object.
-    #[param(value_type = String)]
+    #[param(value_type = String, pattern = "^ten_[0-9a-f]{32}$")]
     pub tenant: TenantId,
     /// The ID of the object.
-    #[param(value_type = String)]
+    #[param(value_type = String, pattern = "^obj_[0-9a-f]{32}$")]
     pub object: ObjectId,
     /// The object's size in bytes.
     pub bytes: u32,
     /// The object's SHA-256 digest, as 64 hexadecimal digits.
+    #[param(pattern = "^[0-9a-fA-F]{64}$")]
     pub sha256: String,
 }
 

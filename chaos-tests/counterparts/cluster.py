@@ -3,6 +3,7 @@
 import base64
 import itertools
 import json
+import os
 import secrets
 import socket
 import subprocess
@@ -49,6 +50,12 @@ def until(what, look, seconds=30):
         if time.monotonic() > end:
             raise RuntimeError(f"timed out after {seconds} s waiting for: {what}")
         time.sleep(0.2)
+
+
+def tolerate_overload():
+    """Lengthens the election timeouts of the nodes created from now on. Debug builds that saturate a machine miss heartbeats."""
+    os.environ.setdefault("KAIWA_CLUSTER__ELECTION_MIN_MS", "3000")
+    os.environ.setdefault("KAIWA_CLUSTER__ELECTION_MAX_MS", "6000")
 
 
 class Balancer:
@@ -129,7 +136,7 @@ class Cluster:
                 process.wait()
 
     def token(self, role, name):
-        signed = ["--role", role, "--sub", name, "--kid", "check", "--secret-env", "SECRET"]
+        signed = ["--role", role, "--sub", name, "--kid", "check", "--secret-env", "SECRET", "--ttl", "12h"]
         return self.nodes[0].run("token", "issue", "--tenant", self.tenant, *signed).strip()
 
     def load(self, more):
@@ -152,11 +159,11 @@ class Cluster:
         """The URL of the load balancer, which external services call."""
         return f"http://127.0.0.1:{self.balancer.port}"
 
-    def start(self, node):
+    def start(self, node, seconds=30):
         with open(self.folder / "nodes.log", "a") as log:
             command = [node.kaiwa, "serve", "--config", node.file]
             self.processes[node.number] = subprocess.Popen(command, env=node.environment, stdout=log, stderr=log)
-        wait_for(f"{node.admin}/livez")
+        wait_for(f"{node.admin}/livez", seconds)
 
     @property
     def up(self):

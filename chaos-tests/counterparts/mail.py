@@ -3,198 +3,27 @@
 
     cargo xtask suite channels mail
 
-Requires root, the Debian packages postfix, dovecot-imapd and dovecot-lmtpd, and dkimpy from PyPI.
+Requires root, the Debian packages postfix, dovecot-imapd, dovecot-lmtpd, dovecot-sieve and vacation, and dkimpy from PyPI.
 """
 
-import base64
 import email
 import email.header
 import email.policy
-import imaplib
 import os
-import shutil
 import smtplib
 import subprocess
 import sys
 import time
-from email.message import EmailMessage
-from pathlib import Path
+from urllib.parse import quote
 
+from clients import within
 from cluster import PICTURE, until
-from node import free_ports
+from mail_servers import CUSTOMER, FETCHED, REJECTING, SHOP, Servers
 from story import run
 
-CUSTOMER = "hana@customer.test"
-SHOP = "support@shop.test"
-FETCHED = "orders@boxes.test"
 DOTTED = "taro..yamada.@customer.test"
 ANSWERS = 5
-
-POSTFIX = """
-compatibility_level = 3.6
-queue_directory = {work}/spool
-data_directory = {work}/data
-command_directory = /usr/sbin
-daemon_directory = /usr/lib/postfix/sbin
-inet_interfaces = 127.0.0.1
-inet_protocols = ipv4
-myhostname = mx.test
-mydestination =
-mynetworks = 127.0.0.0/8
-alias_maps =
-maillog_file = {work}/postfix.log
-maillog_file_prefixes = {work}
-virtual_mailbox_domains = customer.test, boxes.test
-virtual_transport = lmtp:inet:127.0.0.1:{boxes}
-relay_domains = shop.test
-recipient_delimiter = +
-transport_maps = inline:{{ {{support@shop.test = lmtp:inet:{nodes}}}, {{gone.test = error:5.1.1 nobody lives here}} }}
-minimal_backoff_time = 1s
-maximal_backoff_time = 2s
-queue_run_delay = 1s
-disable_dns_lookups = yes
-"""
-
-DOVECOT = """
-base_dir = {work}/run
-state_dir = {work}/run
-log_path = {work}/dovecot.log
-protocols = imap lmtp
-ssl = no
-disable_plaintext_auth = no
-mail_location = maildir:{work}/boxes/%u
-first_valid_uid = 1
-recipient_delimiter = +
-passdb {{
-  driver = static
-  args = nopassword=y
-}}
-userdb {{
-  driver = static
-  args = uid=mail gid=mail home={work}/boxes/%u
-}}
-service imap-login {{
-  inet_listener imap {{
-    address = 127.0.0.1
-    port = {imap}
-  }}
-  inet_listener imaps {{
-    port = 0
-  }}
-}}
-service lmtp {{
-  inet_listener lmtp {{
-    address = 127.0.0.1
-    port = {boxes}
-  }}
-}}
-"""
-
-
-class Servers:
-    """Postfix, which relays email to and from the nodes, and Dovecot, which hosts the mailboxes."""
-
-    def __init__(self, folder):
-        self.work = Path(folder)
-        self.smtp, self.imap, self.boxes = free_ports(3)
-        self.key = subprocess.check_output(["openssl", "genrsa", "-traditional", "2048"])
-
-    def resources(self, _):
-        return f"""
-[[secret]]
-name = "dkim"
-value = '''{self.key.decode()}'''
-
-[[channel]]
-name = "mail"
-channel = "email"
-[channel.email]
-address = "{SHOP}"
-name = "The shop"
-smtp = "smtp://127.0.0.1:{self.smtp}"
-email_continuity = true
-dkim = {{ domain = "shop.test", selector = "kaiwa", secret = "dkim" }}
-
-[[channel]]                     # fetched over IMAP instead of delivered over LMTP
-name = "orders"
-channel = "email"
-[channel.email]
-address = "{FETCHED}"
-smtp = "smtp://127.0.0.1:{self.smtp}"
-imap = "imap://127.0.0.1:{self.imap}"
-"""
-
-    def start(self, cluster):
-        self.work.chmod(0o755)
-        for name in ("postfix", "spool", "data", "boxes", "run"):
-            (self.work / name).mkdir()
-        shutil.chown(self.work / "data", "postfix")
-        shutil.chown(self.work / "boxes", "mail")
-        # Nothing listens on the first port, so Postfix must fail over regardless of which node is killed.
-        nodes = ", ".join(f"127.0.0.1:{port}" for port in [1, *cluster.lmtp])
-        ports = {"work": self.work, "boxes": self.boxes, "imap": self.imap, "nodes": nodes}
-        (self.work / "postfix/main.cf").write_text(POSTFIX.format(**ports))
-        (self.work / "postfix/master.cf").write_text("\n".join(self.services()) + "\n")
-        (self.work / "dovecot.conf").write_text(DOVECOT.format(**ports))
-        log = open(self.work / "servers.log", "w")
-        commands = [["dovecot", "-F", "-c", self.work / "dovecot.conf"], ["postfix", "-c", self.work / "postfix", "start-fg"]]
-        self.processes = [subprocess.Popen(command, stdout=log, stderr=log) for command in commands]
-        until("Postfix accepts connections", lambda: self.answers())
-
-    def services(self):
-        """Yields Debian's default `master.cf` services, without chroot and listening only on loopback."""
-        yield f"127.0.0.1:{self.smtp} inet n - n - - smtpd"
-        for line in Path("/usr/share/postfix/master.cf.dist").read_text().splitlines():
-            words = line.split()
-            if len(words) >= 8 and not line.startswith(("#", " ")) and words[1] != "inet":
-                words[4] = "n"
-                yield " ".join(words)
-
-    def answers(self):
-        try:
-            smtplib.SMTP("127.0.0.1", self.smtp, timeout=2).quit()
-        except (OSError, smtplib.SMTPException):
-            return False
-        return True
-
-    def stop(self):
-        # The Postfix process started here is a wrapper script, and terminating it does not stop the server.
-        subprocess.run(["postfix", "-c", self.work / "postfix", "stop"], capture_output=True)
-        for process in self.processes:
-            process.terminate()
-            process.wait(20)
-
-    def write(self, text, subject="納期", answers=None, sender=CUSTOMER, to=SHOP, picture=None):
-        mail = EmailMessage()
-        mail["From"], mail["To"], mail["Subject"] = f"花子 <{sender}>", to, subject
-        mail["Message-ID"] = f"<{abs(hash(text))}@customer.test>"
-        if answers:
-            mail.replace_header("Subject", answers["subject"])
-            mail.replace_header("To", answers["reply-to"])
-            mail["In-Reply-To"] = answers["message-id"]
-        mail.set_content(text)
-        if picture:
-            mail.add_attachment(picture, "image", "png", filename="pot.png")
-        with smtplib.SMTP("127.0.0.1", self.smtp) as server:
-            server.send_message(mail)
-
-    def raw(self, whose=CUSTOMER):
-        """Returns the raw messages in the mailbox of the address `whose`."""
-        with imaplib.IMAP4("127.0.0.1", self.imap) as box:
-            box.login(whose, "x")
-            box.select()
-            numbers = box.search(None, "ALL")[1][0].split()
-            return [box.fetch(number.decode(), "(RFC822)")[1][0][1] for number in numbers]
-
-    def came(self):
-        return [email.message_from_bytes(one, policy=email.policy.default) for one in self.raw()]
-
-    def is_signed(self, raw):
-        import dkim
-
-        public = subprocess.run(["openssl", "rsa", "-pubout", "-outform", "DER"], input=self.key, capture_output=True, check=True).stdout
-        records = {b"kaiwa._domainkey.shop.test.": b"v=DKIM1; k=rsa; p=" + base64.b64encode(public)}
-        return dkim.verify(raw, dnsfunc=lambda name, **_: records[name])
+ACKNOWLEDGMENTS_MAX = 5
 
 
 def story(cluster, servers, say):
@@ -204,21 +33,21 @@ def story(cluster, servers, say):
     assert heard[0].strip() == "いつ届きますか？", heard
     say(f"an email is queued and assigned: {heard[0].strip()}")
     cluster.say(conversation, "明日です。")
-    first = until("the reply is in the customer's mailbox", servers.came)[0]
+    first = until("the reply is in the customer's mailbox", servers.inbox)[0]
     assert first["subject"] == "Re: 納期", first["subject"]
-    say(f"the reply is in the customer's mailbox: {first['subject']}: {first.get_content().strip()}")
+    say(f"the reply is in the customer's mailbox: {first['subject']}: {first_line(first)}")
     until("the reply is marked as sent", lambda: cluster.delivered(conversation, "provider"))
     dead = cluster.kill_the_leader()
     say(f"killed the leader (node {dead})")
-    said = [f"answer {number}" for number in range(ANSWERS)]
-    for text in said:
+    answers = [f"answer {number}" for number in range(ANSWERS)]
+    for text in answers:
         servers.write(text, answers=first)
         cluster.say(conversation, f"to {text}")
     heard = until("all inbound emails are received", lambda: len(cluster.heard(conversation)) > ANSWERS and cluster.heard(conversation))
-    assert sorted(text.strip() for text in heard[1:]) == said, heard
-    came = until("all replies are in the mailbox", lambda: len(servers.came()) > ANSWERS and servers.came())
-    texts = sorted(mail.get_content().strip() for mail in came[1:])
-    assert texts == [f"to {text}" for text in said], texts
+    assert sorted(text.strip() for text in heard[1:]) == answers, heard
+    replies = until("all replies are in the mailbox", lambda: len(servers.inbox()) > ANSWERS and servers.inbox())
+    texts = sorted(first_line(mail) for mail in replies[1:])
+    assert texts == [f"to {text}" for text in answers], texts
     say(f"{ANSWERS} emails and {ANSWERS} replies sent during the failover each arrived once, in the same conversation")
     servers.write("And who is nobody?", subject="Another matter")
     other = cluster.accept()
@@ -227,7 +56,7 @@ def story(cluster, servers, say):
     servers.write("This one.", answers=first, picture=PICTURE)
     until("the agent receives the customer's attachment", lambda: PICTURE in cluster.files(conversation))
     cluster.send_file(conversation, "lid.png", PICTURE)
-    until("the customer receives the agent's attachment", lambda: [part.get_content() for part in servers.came()[-1].iter_attachments()] == [PICTURE])
+    until("the customer receives the agent's attachment", lambda: [part.get_content() for part in servers.inbox()[-1].iter_attachments()] == [PICTURE])
     say("attachments work in both directions")
     subject = "先日注文した急須と湯呑みの納期および配送先の変更についてのお問い合わせ"
     with smtplib.SMTP("127.0.0.1", servers.smtp) as server:
@@ -253,16 +82,89 @@ def story(cluster, servers, say):
     with cluster.visitor("Do you ship to Osaka?", email=CUSTOMER, subject="Typed by the visitor"):
         chat = cluster.accept()
     until("the customer is marked as absent", lambda: not cluster.ask("GET", f"/v1/conversations/{chat}")["customer_present"])
-    before = len(servers.came())
+    before = len(servers.inbox())
     cluster.say(chat, "We do.")
-    until("the reply arrives by email", lambda: len(servers.came()) > before)
-    assert servers.came()[-1]["subject"] == "Re: The shop", servers.came()[-1]["subject"]
-    servers.write("Great!", answers=servers.came()[-1])
+    until("the reply arrives by email", lambda: len(servers.inbox()) > before)
+    assert servers.inbox()[-1]["subject"] == "The shop", servers.inbox()[-1]["subject"]
+    servers.write("Great!", answers=servers.inbox()[-1])
     continued = cluster.accept()
     assert [one.strip() for one in cluster.heard(continued)] == ["Great!"]
     assert cluster.ask("GET", f"/v1/conversations/{continued}")["attributes"]["staff.in_reply_to"] == chat
     assert [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?"]
     say("a chat continues by email after the visitor leaves, in a conversation that the visitor cannot read")
+    for check in (multipart_reply, sieve_reject, international_email, vacation_loop):
+        check(cluster, servers)
+        say(check.__doc__)
+
+
+def first_line(message):
+    return message.get_body(("plain",)).get_content().splitlines()[0].strip()
+
+
+def multipart_reply(cluster, servers):
+    """a reply with HTML, an inline image, a file, Cc and Bcc is one email with a valid DKIM signature"""
+    recipients = {field: f"{field}@customer.test" for field in ("to", "cc", "bcc")}
+    servers.write("Please send the manual.", sender=recipients["to"])
+    path = f"/v1/conversations/{cluster.accept()}"
+    files = {"lid.png": PICTURE, "説明書.csv": "品名 \n.急須\r\n".encode("cp932")}
+    image, manual = (cluster.ask("POST", f"{path}/files?staged=true&name={quote(name)}", content)["file"] for name, content in files.items())
+    body = {"text": f"**説明書**です。\n\n.\n\n![](cid:{image})", "media_type": "text/markdown"}
+    cluster.ask("POST", f"{path}/emails", {"body": body, "attachments": [manual]} | {field: [{"address": to}] for field, to in recipients.items()})
+    for address in recipients.values():
+        (raw,) = until(f"the reply reaches {address}", lambda: servers.raw(address))
+        assert servers.is_signed(raw), raw
+    assert not servers.is_signed(raw.replace(b"Cc: ", b"Cc: other.")), "the signature does not cover Cc"
+    (reply,) = servers.inbox(recipients["to"])
+    parts = {part.get_payload(decode=True): part for part in reply.walk()}
+    html = reply.get_body(("html",)).get_content()
+    assert "<strong>説明書</strong>" in html and f"cid:{parts[PICTURE]['content-id'].strip('<>')}" in html, html
+    assert parts[files["説明書.csv"]].get_filename() == "説明書.csv"
+    assert "説明書" in first_line(reply) and recipients["bcc"] not in reply.as_string(), reply
+
+
+def sieve_reject(cluster, servers):
+    """a reply that a Sieve filter rejects is marked as undelivered"""
+    servers.write("This is my last day.", sender=REJECTING)
+    cluster.say(cluster.accept(), "Good luck.")
+    reason = until("the rejection is reported", cluster.undelivered)
+    assert "left the company" in reason and len(cluster.heard(cluster.last)) == 1, reason
+
+
+def international_email(cluster, servers):
+    """an email with raw UTF-8 headers arrives, and the RFC 6533 bounce of its reply is understood"""
+    sender = "花子@gone.test"
+    with smtplib.SMTP("127.0.0.1", servers.smtp) as server:
+        server.sendmail(sender, SHOP, f"From: {sender}\r\nSubject: 急須の蓋\r\n\r\nHello\r\n".encode(), ["SMTPUTF8"])
+    conversation = cluster.accept()
+    view = cluster.ask("GET", f"/v1/conversations/{conversation}")
+    assert view["attributes"]["subject"] == "急須の蓋" and sender in view["customer"], view
+    cluster.say(conversation, "Hello")
+    reason = until("the reply bounces", cluster.undelivered)
+    assert "nobody lives here" in reason, reason
+    assert "NOQUEUE" not in (servers.work / "postfix.log").read_text(), "Postfix refused the reply instead of bouncing it"
+
+
+def vacation_loop(cluster, servers):
+    """an exchange with vacation(1), which does not mark its replies as automatic, ends by itself"""
+    address, home = "away@customer.test", servers.work / "vacation"
+    home.mkdir()
+    (home / "message").write_text(f"From: {address}\nSubject: Gone fishing\n\nBack on Monday.\n")
+    vacation = ["vacation", "-d", "-f", home / "database"]
+    subprocess.run([*vacation, "-i", "-r", "0"], check=True)
+    cluster.file = cluster.file.replace("[[queue]]", '[[queue]]\ngreeting = "We have received your message."')
+    cluster.load(servers.resources(cluster))
+    servers.write("One last question.", sender=address)
+    cluster.accept()
+    until("the question is acknowledged", lambda: servers.raw(address))
+    for count in range(1, ACKNOWLEDGMENTS_MAX + 1):
+        # vacation(1) honors `Auto-Submitted`, so a loop needs a gateway that drops such headers. This stands in for it.
+        stripped = f"From {SHOP} {time.asctime()}\nFrom: {SHOP}\nTo: {address}\nSubject: Received\n\n"
+        environment = os.environ | {"MAIL_CONFIG": str(servers.work / "postfix")}
+        subprocess.run([*vacation, "-m", home / "message", "-a", address, "root"], input=stripped, text=True, env=environment, check=True)
+        assert "Back on Monday." in cluster.heard(cluster.accept())[0]
+        if not within(5, lambda: len(servers.raw(address)) > count):
+            return
+    raise AssertionError(f"more than {ACKNOWLEDGMENTS_MAX} acknowledgments were sent to one address")
 
 
 def late(cluster, servers, conversation):

@@ -10,10 +10,15 @@ from cluster import Cluster
 from node import ROOT
 
 
-def run(about, channels, counterparts, story):
-    """Runs `story` against a new cluster and returns the exit code."""
+def run(about, channels, counterparts, story, **options):
+    """Runs `story` against a new cluster and returns the exit code.
+
+    Each of `options` defines a command-line option, as the arguments of `add_argument`. `story` receives its value.
+    """
     parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
+    for name, definition in options.items():
+        parser.add_argument(f"--{name}", **definition)
     given = parser.parse_args()
     began = time.monotonic()
 
@@ -30,7 +35,7 @@ def run(about, channels, counterparts, story):
                 others.start(cluster)
                 cluster.load(others.resources(cluster))
                 say("the external services are up")
-                story(cluster, others, say)
+                story(cluster, others, say, **{name: getattr(given, name) for name in options})
             except Exception:
                 traceback.print_exc()
                 for log in sorted(folder.glob("*.log")):

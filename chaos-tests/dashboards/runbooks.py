@@ -530,6 +530,17 @@ def webhook_behind(cluster):
     cluster.nodes[0].ask("DELETE", f"{resources}/webhook/crm")
 
 
+def mailbox_unreachable(cluster):
+    node, [port] = cluster.nodes[0], free_ports(1)
+    mailboxes = f"/v1/admin/tenants/{cluster.tenant}/mailboxes"
+    settings = {"address": "support@shop.example", "smtp": f"smtp://127.0.0.1:{port}"}
+    node.ask("PUT", f"{mailboxes}/support", {**settings, "imap": f"imap://127.0.0.1:{port}"})
+    yield
+    assert node.ask("GET", f"{mailboxes}/support")["health"]["receiving"]["code"] == "connection_failed"
+    assert "refused" in node.ask("POST", f"{mailboxes}/support/check")["receiving"]["reason"]
+    node.ask("DELETE", f"{mailboxes}/support")
+
+
 def reconfigure(node, **environment):
     """Restarts a node with other settings, and waits until it is ready."""
     node.restart(**environment)
@@ -788,6 +799,7 @@ WALKS = {
     "KaiwaRequestsFailing": requests_failing,
     "KaiwaSlowConsumers": clients_cut_off,
     "KaiwaRoutingLatencyHigh": decisions_slow,
+    "KaiwaMailboxFailing": mailbox_unreachable,
     "KaiwaWebhookLagHigh": webhook_behind,
     "KaiwaSignInFailuresHigh": passwords_guessed,
     "KaiwaAnonymousBudgetExhausted": visitor_budget_exhausted,

@@ -334,8 +334,8 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let document = chat.nodes.call(Method::GET, "../openapi.json", "", None).await.1;
     let kinds = &document["components"]["schemas"]["EntryContent"]["discriminator"]["mapping"];
     let mut all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
-    // Only inbound email produces this kind, and these nodes receive none.
-    all.remove("sender");
+    // These nodes have no mail server.
+    all.remove("email");
     assert_eq!(all, chat.kinds, "every kind of entry is compared");
     chat.nodes
 }

@@ -345,7 +345,7 @@ async fn failing_workers_fail_readiness_until_they_recover_and_lose_no_message()
 
     // Taken from the node, so that a new worker is covered without a change here.
     let workers = running_workers(&world).await;
-    for expected in ["announce", "imap", "retention", "shard_events", "subscriptions"] {
+    for expected in ["announce", "retention", "shard_events", "subscriptions"] {
         assert!(workers.iter().any(|name| name == expected), "{expected}: {workers:?}");
     }
     let not_ready = async || {

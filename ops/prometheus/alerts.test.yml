@@ -65,11 +65,28 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
       - { eval_time: 75m, alertname: KaiwaEffectsSkipped }
 
+  - name: a failing mailbox fires an alert across a change of leader, but a short outage does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_mailbox_failing{instance="a", tenant="shop", mailbox="support", direction="receiving"}', values: '1x6 stale' }
+      - { series: 'kaiwa_mailbox_failing{instance="b", tenant="shop", mailbox="support", direction="receiving"}', values: '_x6 1x8 0x10' }
+      - { series: 'kaiwa_mailbox_failing{instance="b", tenant="shop", mailbox="support", direction="sending"}', values: '0x8 1x5 0x10' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaMailboxFailing }
+      - eval_time: 12m
+        alertname: KaiwaMailboxFailing
+        exp_alerts:
+          - exp_labels: { tenant: shop, mailbox: support, direction: receiving, severity: ticket }
+            exp_annotations:
+              summary: The mailbox support of shop is not receiving email
+              runbook: docs/operators/runbooks.md#kaiwamailboxfailing
+      - { eval_time: 20m, alertname: KaiwaMailboxFailing }
+
   - name: repeated worker failures fire an alert, but a single restart does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_workers_failing{instance="a", worker="placement"}', values: '0x2 1x5 0x60' }
-      - { series: 'kaiwa_worker_restarts_total{instance="a", worker="imap"}', values: '0x9 1x9 2x9 3x9 4x9 5x9 6x9' }
+      - { series: 'kaiwa_worker_restarts_total{instance="a", worker="lmtp"}', values: '0x9 1x9 2x9 3x9 4x9 5x9 6x9' }
       - { series: 'kaiwa_worker_restarts_total{instance="a", worker="announce"}', values: '0x9 1x59' }
     alert_rule_test:
       - { eval_time: 2m, alertname: KaiwaWorkerFailing }
@@ -84,9 +101,9 @@ tests:
       - eval_time: 55m
         alertname: KaiwaWorkerFailing
         exp_alerts:
-          - exp_labels: { instance: a, worker: imap, severity: page }
+          - exp_labels: { instance: a, worker: lmtp, severity: page }
             exp_annotations:
-              summary: Worker imap keeps failing on a
+              summary: Worker lmtp keeps failing on a
               runbook: docs/operators/runbooks.md#kaiwaworkerfailing
 
   - name: a long wait fires an alert only if agents have free capacity

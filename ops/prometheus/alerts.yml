@@ -213,6 +213,13 @@ groups:
         annotations:
           summary: 'A webhook of {{ $labels.tenant }} is more than an hour behind'
           runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh
+      - alert: KaiwaMailboxFailing
+        expr: 'max by (tenant, mailbox, direction) (kaiwa_mailbox_failing) > 0'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The mailbox {{ $labels.mailbox }} of {{ $labels.tenant }} is not {{ $labels.direction }} email'
+          runbook: docs/operators/runbooks.md#kaiwamailboxfailing
       - alert: KaiwaStreamLagHigh
         expr: 'kaiwa_stream_lag_seconds > 3600'
         for: 5m

@@ -21,6 +21,9 @@ pub const SUBJECT: &str = "subject";
 /// holds the reason why the message is considered automated, or `false` if it is not.
 pub const AUTOMATIC: &str = "automatic";
 
+/// The value of [`AUTOMATIC`] for an out-of-office reply, which never reopens or wakes a conversation.
+pub const AUTO_REPLY: &str = "auto-reply";
+
 /// The conversation attribute that holds the email address that a web chat customer provided.
 pub const EMAIL: &str = "email";
 
@@ -154,15 +157,35 @@ pub enum DeliveryStatus {
     Failed(String),
     /// The message cannot be delivered to an external participant. Contains the participant's name and the reason.
     Missed(String),
+    /// An email was returned after the mail server had accepted it.
+    Bounced(Box<Bounce>),
+}
+
+/// A report that an outbound email did not reach some of its recipients.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Bounce {
+    /// The hash of the report, which is used to detect redeliveries.
+    pub id: ProviderId,
+    /// The email's recipients that the report names, in lowercase. If there are none, the report concerns the customer.
+    pub recipients: Vec<String>,
+    /// The mail server's explanation.
+    pub reason: String,
+    /// Whether the email belongs to a side conversation, and so was never meant for the customer.
+    pub is_side: bool,
+    /// Whether the conversation needs an agent's attention. A lost greeting does not.
+    pub reopens: bool,
 }
 
 impl DeliveryStatus {
     /// Truncates the failure reason, if any, to [`REMARK_MAX_BYTES`] at a character boundary.
     #[must_use]
     pub fn fit(mut self) -> Self {
-        if let Self::Failed(why) | Self::Missed(why) = &mut self {
-            why.truncate(why.floor_char_boundary(REMARK_MAX_BYTES));
-        }
+        let reason = match &mut self {
+            Self::Failed(reason) | Self::Missed(reason) => reason,
+            Self::Bounced(bounce) => &mut bounce.reason,
+            Self::Accepted(_) | Self::Delivered | Self::Read => return self,
+        };
+        reason.truncate(reason.floor_char_boundary(REMARK_MAX_BYTES));
         self
     }
 }

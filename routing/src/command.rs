@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
 use crate::contacts::ContactUpdate;
 use crate::features::PushSubscription;
-use crate::files::{Blob, StoredFile};
+use crate::files::{Blob, FileRole, SmallFile, StoredFile};
 use crate::helpdesk::{Editor, Update};
 use crate::holds::HoldTarget;
 use crate::ids::{
@@ -21,11 +21,13 @@ use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
 
+pub use self::email::{RecordEmail, SendEmail};
 pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry};
 pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
-pub use crate::payload::{Body, Principal, Schedule, ScheduleUntil, Value};
+pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 
+mod email;
 mod import;
 mod redaction;
 mod timer;
@@ -39,7 +41,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
 /// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 8;
+pub const FORMAT: u16 = 9;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -692,6 +694,8 @@ pub enum Command {
     Checkpoint {
         /// The configuration resource, such as a webhook, whose progress through the event feed is saved.
         resource: ResourceId,
+        /// Which of the resource's checkpoints to save.
+        slot: crate::resources::CheckpointSlot,
         /// The expected revision of the stored checkpoint. A mismatch is rejected with `stale_version`.
         expected: u64,
         /// The consumer's progress through the event feed. Each consumer defines its own format.
@@ -726,11 +730,13 @@ pub enum Command {
         by: Principal,
         /// The file name that the sender provided.
         name: String,
-        /// The total size of the file in bytes, from 1 to [`crate::limits::FILE_MAX_BYTES`].
+        /// The total size of the file in bytes, at most [`FileRole::max_bytes`].
         bytes: u64,
-        /// Whether the file is internal, like a note. Only staff can upload or see such a file.
-        private: bool,
+        /// What the file is for.
+        role: FileRole,
     },
+    /// Stores a file of at most one chunk. It has the effect of `BeginFile`, `AppendFile` and `FinishFile`.
+    StoreFile(Box<SmallFile>),
     /// Appends the next chunk of data to a file upload.
     AppendFile {
         /// The file that is being uploaded.
@@ -906,7 +912,7 @@ pub enum Command {
         /// The sender's address and the channel account that received the message.
         from: ChannelAddress,
         /// What is known about the sender, or `None` if the channel's provider vouches for their address.
-        claim: Option<Box<crate::verification::SenderClaim>>,
+        claim: Option<Box<crate::email::SenderClaim>>,
         /// The hash of the provider's message ID, which is used to detect redeliveries.
         provider: ProviderId,
         /// The conversation that the message replies to, if the message identifies one.
@@ -1001,6 +1007,10 @@ pub enum Command {
     StartOutbound(Box<crate::channels::OutboundStart>),
     /// Continues a conversation on another channel.
     ChangeChannel(Box<crate::channels::ChannelChange>),
+    /// Sends one email to the customer, or to third parties in a side conversation.
+    SendEmail(Box<SendEmail>),
+    /// Records the email that carries an ordinary message.
+    RecordEmail(Box<RecordEmail>),
 
     // ---- feature state
     /// Adds and removes a conversation's tags. Removals are applied first.
@@ -1087,41 +1097,6 @@ impl Command {
                 | Self::ChangeResources { .. }
         )
     }
-}
-
-/// The party who writes a message or performs an action in a conversation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Author {
-    /// The conversation's customer.
-    Customer,
-    /// The conversation's assignee.
-    Agent {
-        /// The agent who acts as the assignee.
-        agent: AgentId,
-        /// The epoch of the agent's assignment. A stale epoch causes the command to be rejected.
-        epoch: Epoch,
-    },
-    /// A supervisor or an administrator, who need not be assigned to the conversation.
-    Supervisor(Principal),
-    /// The platform itself, for example when it posts a queue's greeting.
-    System,
-    /// An agent or supervisor who takes part in addition to the assignee. Their [`Role`] determines what they may do.
-    Participant {
-        /// The participating agent or supervisor.
-        agent: AgentId,
-    },
-    /// A third party, such as a courier, who takes part in the conversation through a channel such as email.
-    External {
-        /// The participant's name, which is unique within the conversation.
-        name: String,
-    },
-    /// Someone who wrote into an email thread without being its customer or a participant, such as a Cc recipient. Only
-    /// staff see what they write.
-    ThirdParty {
-        /// The address that they wrote from.
-        address: String,
-    },
 }
 
 /// A party whose progress through a conversation's transcript is tracked. Its cursor marks the last entry that it read

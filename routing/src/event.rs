@@ -543,16 +543,12 @@ pub enum EntryKind {
         /// The conversation's new assignee.
         agent: AgentId,
     },
-    /// The real sender of an inbound email. This entry is hidden from the customer.
-    Sender {
-        /// The sequence number of the message.
+    /// The headers and files of a message that is an email. This entry is hidden from the customer.
+    Email {
+        /// The sequence number of the entry that holds the email's text.
         of: Seq,
-        /// The address in the `From` header.
-        address: String,
-        /// The source of `address`, which determines whether it is verified.
-        source: crate::verification::VerificationSource,
-        /// The address in the `Reply-To` header, if it differs. It is never verified.
-        reply_to: Option<String>,
+        /// The headers and files.
+        email: Box<crate::email::Email>,
     },
     /// An earlier entry was redacted. Connected clients use this entry to replace their copy.
     Redacted {
@@ -620,8 +616,21 @@ impl EntryKind {
     pub fn is_redactable(&self) -> bool {
         matches!(
             self,
-            Self::Message { .. } | Self::Note { .. } | Self::Whisper { .. } | Self::File { .. }
+            Self::Message { .. } | Self::Note { .. } | Self::Whisper { .. } | Self::File { .. } | Self::Email { .. }
         )
+    }
+
+    /// Returns what [`EntryKind::Redacted`] reports if this entry replaces a redacted one: its text, or the subject of
+    /// an email.
+    pub fn replacement_body(&self) -> Option<Body> {
+        match self {
+            Self::Message { body, .. } | Self::Note { body, .. } | Self::Whisper { body, .. } => Some(body.clone()),
+            Self::Email { email, .. } => Some(Body {
+                text: email.subject.clone(),
+                media_type: "text/plain".to_owned(),
+            }),
+            _ => None,
+        }
     }
 
     /// Returns the agent who becomes the conversation's assignee with this entry, if any.
@@ -641,7 +650,7 @@ impl EntryKind {
             | Self::Rated { .. }
             | Self::Identified { .. }
             | Self::TookOver { .. }
-            | Self::Sender { .. }
+            | Self::Email { .. }
             | Self::Updated { .. }
             | Self::Merged { .. }
             | Self::ChannelChanged { .. }
@@ -844,6 +853,8 @@ pub struct ConversationView {
     pub live: bool,
     /// Whether staff marked the conversation as spam.
     pub spam: bool,
+    /// The reason why the conversation is in quarantine, if it is.
+    pub quarantine: Option<crate::quarantine::QuarantineReason>,
     /// The conversation that this one was merged into.
     pub merged_into: Option<ConversationId>,
     /// The conversations that were merged into this one, in ID order.
@@ -875,7 +886,9 @@ impl ConversationView {
     /// Returns whether any member of the queue may work on the conversation, because it is asynchronous and unassigned.
     /// This excludes outbound messages that were never answered, which are closed without an outcome.
     pub fn is_open_to_triage(&self) -> bool {
-        !self.live && self.assignee.is_none() && (self.phase != Phase::Closed || self.outcome.is_some())
+        let was_received =
+            self.phase != Phase::Closed || self.outcome.is_some() || self.quarantine.is_some() || self.spam;
+        !self.live && self.assignee.is_none() && was_received
     }
 }
 

@@ -256,6 +256,11 @@ impl Keys {
         }))
     }
 
+    /// Returns a keyed hash of `value`. Different scopes give unrelated hashes.
+    pub(crate) fn hash(&self, scope: &str, value: &str) -> u64 {
+        number(&self.hash_key, [scope.as_bytes(), value.as_bytes()]) as u64
+    }
+
     /// Returns whether the customer's data has ever been erased.
     pub fn was_erased(&self, id: &CustomerId) -> bool {
         self.customer(id).0 != number(&self.hash_key, [id.0.as_bytes(), &[]])

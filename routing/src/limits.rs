@@ -175,6 +175,15 @@ pub const CONTACT_NOTES_MAX_BYTES: usize = 8 << 10;
 pub const ADDRESS_MAX_BYTES: usize = 254;
 /// The maximum size of one file attachment, in bytes (10 MiB).
 pub const FILE_MAX_BYTES: u64 = 10 << 20;
+/// The maximum size of a file that staff attach to an email, in bytes (25 MiB).
+pub const STAGED_FILE_MAX_BYTES: u64 = 25 << 20;
+/// The maximum size of a file of an inbound email, in bytes. It exceeds the limit for the email itself, because the
+/// body is stored as both text and HTML, and grows when it is converted to UTF-8.
+pub const EMAIL_FILE_MAX_BYTES: u64 = 128 << 20;
+/// The maximum length of a file name, in bytes.
+pub const FILE_NAME_MAX_BYTES: usize = 255;
+/// The maximum length of a file's media type, in bytes (RFC 6838, section 4.2).
+pub const MEDIA_TYPE_MAX_BYTES: usize = 255;
 /// The size of the chunks that a file is split into for replication, in bytes. Chunks are small to avoid delaying chat
 /// messages.
 pub const FILE_PART_MAX_BYTES: usize = 64 << 10;
@@ -242,6 +251,21 @@ pub const UNSEEN_MENTIONS_MAX: usize = 100;
 /// The number of recent message IDs from a channel provider that each conversation retains per direction. They are used
 /// to detect duplicate deliveries and to match delivery reports to messages.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;
+/// How long an inbound email is remembered for deduplication and threading, in milliseconds (30 days). The emails of
+/// an open conversation do not expire.
+pub const EMAIL_MEMORY_MS: u64 = 30 * 24 * 3_600_000;
+/// The maximum number of rows in each of a tenant's email tables. An inbound email takes up to two rows.
+pub const EMAIL_ROWS_MAX: usize = 200_000;
+/// The number of open conversations from which on a sender's new email is quarantined.
+pub const OPEN_PER_EMAIL_SENDER_MAX: usize = 50;
+/// The same limit for an address that sends for many people, such as that of a web form.
+pub const OPEN_PER_SHARED_SENDER_MAX: usize = 2_000;
+/// The maximum number of system messages, such as greetings, that are emailed to one address per day.
+pub const ACKNOWLEDGMENTS_PER_DAY_MAX: u16 = 5;
+/// The maximum number of bot messages that are emailed to one address per day.
+pub const BOT_EMAILS_PER_DAY_MAX: u16 = 20;
+/// The maximum number of automatic emails that one `From` address can trigger per hour, whoever receives them.
+pub const AUTOMATIC_EMAILS_PER_SENDER_MAX: u16 = 100;
 /// How long the server keeps trying to deliver an outbound message, in milliseconds (three days). Redelivered inbound
 /// messages are recognized for at least this long after a conversation's last message.
 pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;

@@ -5,7 +5,7 @@ mod value;
 use serde::{Deserialize, Serialize};
 
 pub use self::value::Value;
-use crate::ids::{AgentId, CustomerId, Millis};
+use crate::ids::{AgentId, CustomerId, Epoch, Millis};
 
 /// The authenticated identity on whose behalf a command is submitted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,4 +55,39 @@ pub struct Schedule {
     /// Whether the conversation keeps its original arrival time, and therefore its place in the queue. If `false`, it
     /// is queued as a new arrival.
     pub keep_age: bool,
+}
+
+/// The party who writes a message or performs an action in a conversation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Author {
+    /// The conversation's customer.
+    Customer,
+    /// The conversation's assignee.
+    Agent {
+        /// The agent who acts as the assignee.
+        agent: AgentId,
+        /// The epoch of the agent's assignment. A stale epoch causes the command to be rejected.
+        epoch: Epoch,
+    },
+    /// A supervisor or an administrator, who need not be assigned to the conversation.
+    Supervisor(Principal),
+    /// The platform itself, for example when it posts a queue's greeting.
+    System,
+    /// An agent or supervisor who takes part in addition to the assignee. Their role determines what they may do.
+    Participant {
+        /// The participating agent or supervisor.
+        agent: AgentId,
+    },
+    /// A third party, such as a courier, who takes part in the conversation through a channel such as email.
+    External {
+        /// The participant's name, which is unique within the conversation.
+        name: String,
+    },
+    /// Someone who wrote into an email thread without being its customer or a participant, such as a Cc recipient. Only
+    /// staff see what they write.
+    ThirdParty {
+        /// The address that they wrote from.
+        address: String,
+    },
 }

@@ -16,6 +16,9 @@ pub const BOT_KIND: &str = "bot";
 /// The resource kind that defines a tag.
 pub const TAG_KIND: &str = "tag";
 
+/// The resource kind that holds a credential.
+pub const SECRET_KIND: &str = "secret";
+
 /// Identifies a configuration resource within a tenant by its kind and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ResourceId {
@@ -77,6 +80,15 @@ pub struct Checkpoint {
     /// The sequence number of the last event feed item before the consumer was created. The consumer starts reading at
     /// the next item.
     pub begins_after: u64,
+}
+
+/// One of a resource's two checkpoints. They have separate revisions, so their writers do not conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CheckpointSlot {
+    /// The resource's position in the event feed, or its counters.
+    Progress,
+    /// The state of the resource's connection to another system, such as a mailbox's IMAP cursor.
+    Connection,
 }
 
 /// One version in the change history of a configuration resource.

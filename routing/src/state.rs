@@ -625,9 +625,10 @@ fn decide(
         Command::ChangeResources { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
             resource,
+            slot,
             expected,
             content,
-        } => resources::checkpoint(d, resource, *expected, content),
+        } => resources::checkpoint(d, resource, *slot, *expected, content),
         Command::UpdateContacts { updates, by } => contacts::update(d, updates, by),
         Command::Identify { visitor, customer } => contacts::identify(d, visitor, customer),
         Command::BeginFile {
@@ -636,8 +637,9 @@ fn decide(
             by,
             name,
             bytes,
-            private,
-        } => files::begin(d, *file, *conversation, by, (name, *bytes), *private),
+            role,
+        } => files::begin(d, *file, *conversation, by, (name, *bytes), role),
+        Command::StoreFile(file) => files::store(d, file),
         Command::AppendFile { file, offset, content } => files::append(d, *file, *offset, content),
         Command::FinishFile {
             file,
@@ -741,8 +743,10 @@ fn decide(
         } => conversation::merge::merge(d, *conversation, *source, editor),
         Command::ApplyTurn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
+        Command::SendEmail(request) => platform::send_email::send(d, request),
+        Command::RecordEmail(request) => platform::send_email::record(d, request),
         Command::ChangeChannel(change) => platform::channel_change::change(d, change),
-        Command::UpdateDelivery { sent, status } => inbound::update_delivery_status(d, sent, status),
+        Command::UpdateDelivery { sent, status } => platform::delivery_status::update_delivery_status(d, sent, status),
         Command::BeginOutbound {
             to,
             conversation,

@@ -58,17 +58,6 @@ impl From<&Principal> for VerificationSource {
     }
 }
 
-/// What is known about the sender of a message that no provider vouches for, such as an email.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SenderClaim {
-    /// The source of the sender's address.
-    pub source: VerificationSource,
-    /// The address that the sender wants replies at, if it is not their own. It is never verified.
-    pub reply_to: Option<String>,
-    /// The contact that has the sender's address as a verified address, whether or not this message is really theirs.
-    pub owner: Option<CustomerId>,
-}
-
 const VISITOR_PREFIX: &str = "visitor-";
 const VISITOR_DIGITS: usize = 20;
 const CONTACT_PREFIX: &str = "contact-";

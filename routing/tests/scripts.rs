@@ -17,6 +17,8 @@ mod participants;
 mod policy;
 #[path = "script/runner.rs"]
 mod runner;
+#[path = "script/send_email.rs"]
+mod send_email;
 #[path = "script/settings.rs"]
 mod settings;
 #[path = "script/trace.rs"]

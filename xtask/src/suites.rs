@@ -229,7 +229,7 @@ impl Suites<'_> {
             vec![self.harness("chaos", "smoke")],
             vec![self.playwright("browser", "--grep @smoke")],
             self.web(),
-            pick(self.channels(), &["mail", "sms"]),
+            pick(self.channels(), &["mail", "mail_inbound", "mail_outbound", "sms"]),
             pick(self.storage(), &["power-cuts"]),
             pick(self.ops(), &["alerts", "kubernetes"]),
             pick(self.docs(), &["site", "search"]),
@@ -346,13 +346,21 @@ impl Suites<'_> {
             Root,
             Debian("postfix", "postfix"),
             Debian("dovecot", "dovecot-imapd dovecot-lmtpd"),
+            Debian("sievec", "dovecot-sieve"),
             PyPi("dkimpy==1.1.8"),
+            OPENSSL,
         ];
         let messaging = [
             PyPi("line-bot-sdk==3.27.0 slack_sdk==3.53.0 pywa==4.5.0 fbmessenger==6.0.0"),
             Npm("telegram-test-api@4.2.1"),
         ];
+        let mail_cases = |name, topics| {
+            let script = Step::new(&format!("python3 chaos-tests/counterparts/mail_cases {topics}"));
+            self.with_binary(name, script).needs(&[PYTHON])
+        };
         vec![
+            self.counterpart("mail_failover").needs(&mail).load(Load::Exclusive),
+            self.counterpart("mail_large").needs(&mail).load(Load::Exclusive),
             // It judges audio by the tones that arrive, in real time.
             self.counterpart("voice")
                 .needs(&voice)
@@ -360,7 +368,15 @@ impl Suites<'_> {
                 .load(Load::Exclusive),
             self.counterpart("messaging").needs(&messaging).needs(&[NODE]),
             self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, PyPi("mcp==2.4.1")]),
-            self.counterpart("mail").needs(&mail).needs(&[OPENSSL]),
+            self.counterpart("mail")
+                .needs(&mail)
+                .needs(&[Debian("vacation", "vacation")]),
+            mail_cases("mail_inbound", "senders bodies attachments threads automatic"),
+            mail_cases("mail_outbound", "replies composing branding"),
+            mail_cases("mail_transport", "transport").load(Load::Exclusive),
+            self.counterpart("mailboxes")
+                .needs(&mail)
+                .needs(&[OPENSSL, NODE, WebPackages]),
             self.counterpart("sms")
                 .needs(&[Debian("bearerbox", "kannel"), PyPi("smpp34==1.5.0")]),
             self.counterpart("translation")

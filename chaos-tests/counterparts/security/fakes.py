@@ -1,32 +1,14 @@
 """Fake external services that record what they receive."""
 
-import email
-import email.policy
 import json
-import re
 import subprocess
 import threading
 from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from socketserver import StreamRequestHandler, ThreadingTCPServer
 from urllib.parse import parse_qs, urlsplit
 
 from clients import base64url, jwt
-
-
-class Background:
-    """A mixin that serves a free loopback port on a daemon thread."""
-
-    daemon_threads = True
-    request_queue_size = 128
-
-    def __init__(self, handler):
-        super().__init__(("127.0.0.1", 0), handler)
-        self.port = self.server_address[1]
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def handle_error(self, *_):
-        """Ignores clients that disconnect early."""
+from smtp_sink import Background
 
 
 class WebServices(Background, ThreadingHTTPServer):
@@ -117,36 +99,3 @@ class WebHandler(BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
-
-
-class MailServer(Background, ThreadingTCPServer):
-    """An SMTP server that accepts every email."""
-
-    def __init__(self):
-        super().__init__(SmtpHandler)
-        self.emails = []
-
-    def to(self, address):
-        """Returns the emails with `address` among their envelope recipients."""
-        return [message for recipients, message in list(self.emails) if address in recipients]
-
-    def text_to(self, address):
-        return " ".join(message.get_body().get_content() for message in self.to(address))
-
-
-class SmtpHandler(StreamRequestHandler):
-    def handle(self):
-        recipients = []
-        self.wfile.write(b"220 ready\r\n")
-        for line in self.rfile:
-            match line[:4].upper():
-                case b"QUIT":
-                    return self.wfile.write(b"221 bye\r\n")
-                case b"RCPT":
-                    recipients.append(re.search(r"<(.*)>", line.decode())[1])
-                case b"DATA":
-                    self.wfile.write(b"354 continue\r\n")
-                    raw = b"".join(iter(lambda: self.rfile.readline() or b".\r\n", b".\r\n"))
-                    self.server.emails.append((recipients, email.message_from_bytes(raw, policy=email.policy.default)))
-                    recipients = []
-            self.wfile.write(b"250 ok\r\n")

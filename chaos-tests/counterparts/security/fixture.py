@@ -15,8 +15,9 @@ from urllib.parse import parse_qsl, quote, urlsplit
 
 from clients import WebSocket, jwt, request, require
 from cluster import until
-from fakes import MailServer, WebServices
+from fakes import WebServices
 from node import Node, free_ports, wait_for
+from smtp_sink import MailServer
 
 CASES = []
 # The card networks' public test number.

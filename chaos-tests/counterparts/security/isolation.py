@@ -20,12 +20,14 @@ def ids_do_not_open_other_peoples_data(server):
     file = "/v1/files/" + tenant.upload(chat, hana, "a.txt", b"private file")["file"]
     unfinished = tenant.announce_upload(chat, hana, 4).require().headers["location"]
     base = f"/v1/conversations/{chat}"
-    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/survey", "/call", "/channels")
+    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/survey", "/call", "/channels",
+             "/emails/draft?mode=forward")
     requests = [("GET", base + path, None) for path in reads] + [
         ("POST", f"{base}/files?name=x", b"x"),
         ("POST", f"{base}/transcript", {"address": "x@example.net"}),
         ("PATCH", f"{base}/tags", {"remove": ["x"]}),
         ("POST", f"{base}/external-participants", {"name": "x", "at": {"account": "mail", "address": "x@example.net"}}),
+        ("POST", f"{base}/emails", {"mode": "forward", "to": [{"address": "x@example.net"}], "body": {"text": "x"}}),
         ("POST", f"{base}/handoff", {}),
         ("POST", f"{base}/integration/notes", {"integration": "shop", "text": "x"}),
         ("POST", f"{base}/softphone", {"sdp": "x"}),
@@ -33,6 +35,9 @@ def ids_do_not_open_other_peoples_data(server):
         ("DELETE", base, None),
         ("GET", file, None),
         ("GET", f"{file}/link", None),
+        ("GET", f"{file}/email", None),
+        ("GET", f"{file}/email-content", None),
+        ("POST", f"{base}/files?name=x&staged=true", b"x"),
         ("DELETE", file, None),
         ("HEAD", unfinished, None),
         ("PATCH", unfinished, b"text"),

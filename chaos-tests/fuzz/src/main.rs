@@ -20,6 +20,8 @@
 )]
 #![cfg_attr(not(feature = "libfuzzer"), allow(dead_code, reason = "only libFuzzer calls it"))]
 
+mod email;
+
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -33,13 +35,10 @@ use routing::settings::{AgentSettings, Capacity, Classification, Membership, Que
 use routing::state::State;
 
 const TENANT: &str = include_str!("../../../ops/sample-tenant.toml");
-const MAIL: &str = "From: =?utf-8?Q?H=C3=A4na?= <hana@mail.example>\r\nSubject: Re: =?ISO-2022-JP?B?GyRCRzwbKEI=?=\r\n =?ISO-2022-JP?B?GyRCNHwbKEI=?=\r\n\
-    References: <3.0000000000000000000000000000002a@shop.example>\r\nContent-Type: multipart/report; boundary=B\r\n\r\n\
-    --B\r\nContent-Type: text/html\r\n\r\n<p>hello</p>\r\n--B\r\n\r\nAction: failed\r\n--B--\r\n";
 
 type Decoder = fn(&[u8]);
 
-const DECODERS: [(&str, Decoder); 8] = [
+const DECODERS: [(&str, Decoder); 11] = [
     ("client-frames", |bytes| {
         if let Ok(text) = std::str::from_utf8(bytes) {
             let _ = ClientEnvelope::parse(text);
@@ -59,11 +58,10 @@ const DECODERS: [(&str, Decoder); 8] = [
     ("backups", |bytes| {
         _ = cluster::backup::verify(bytes, routing::command::FORMAT)
     }),
-    ("mails", |bytes| {
-        for sender in ["", "hana@mail.example"] {
-            let _ = channels::email::read(bytes, sender, ("support@shop.example", None));
-        }
-    }),
+    ("mail-message", email::message),
+    ("mail-html", email::html),
+    ("mail-tnef", email::tnef),
+    ("mail-classification", email::classification),
     ("tenant-files", |bytes| {
         if let Ok(text) = std::str::from_utf8(bytes) {
             let _ = TenantFile::parse("fuzz", text, []);
@@ -169,7 +167,9 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
             state().capture().write(&mut bytes).expect("writing to memory succeeds");
             vec![bytes]
         }
-        "mails" => vec![MAIL.as_bytes().to_vec()],
+        "mail-message" | "mail-classification" => email::MESSAGES.map(Vec::from).into(),
+        "mail-html" => vec![email::HTML.into()],
+        "mail-tnef" => vec![email::tnef_seed()],
         "tenant-files" => vec![TENANT.as_bytes().to_vec()],
         "rules" => ["channel == 'mail' && attributes.orders > 3", "attributes.name.startsWith('a') || time.hour < 9"]
             .map(|when| when.as_bytes().to_vec())

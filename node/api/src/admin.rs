@@ -18,7 +18,6 @@ pub mod policy;
 pub mod policy_edit;
 pub mod queues;
 pub mod reports;
-mod resource_checks;
 pub mod resources;
 pub mod roles;
 pub mod rule_tester;

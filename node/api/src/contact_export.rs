@@ -208,12 +208,17 @@ async fn export_conversation(
     }
     let mut files = Vec::new();
     for entry in &entries {
-        if let EntryContent::File { file, name, .. } = &entry.content
-            && state.query(identity.tenant, query::File(*file)).await?.is_some()
+        let file = match &entry.content {
+            EntryContent::File { file, name, .. } => Some((*file, name.clone())),
+            EntryContent::Email(email) => email.content.map(|file| (file, format!("email-{}.json", email.of))),
+            _ => None,
+        };
+        if let Some((file, name)) = file
+            && state.query(identity.tenant, query::File(file)).await?.is_some()
         {
             files.push(ExportedFile {
-                file: *file,
-                name: name.clone(),
+                file,
+                name,
                 url: format!("/v1/files/{file}"),
             });
         }

@@ -74,6 +74,8 @@ pub struct ConversationListParams {
     pub mentioned: Option<String>,
     /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.
     pub spam: Option<bool>,
+    /// Whether to return quarantined email instead of other conversations. It has the same default as `spam`.
+    pub quarantine: Option<bool>,
     /// The lowest priority to include, from 0 to 9.
     #[param(maximum = 9)]
     pub priority_min: Option<u8>,
@@ -252,6 +254,7 @@ impl ConversationListParams {
             agent: self.agent,
             mentioned: self.mentioned(identity)?,
             spam: self.spam.or(self.number.is_none().then_some(false)),
+            quarantine: self.quarantine.or(self.number.is_none().then_some(false)),
             priority_min: self.priority_min,
             customers,
             assignee: self.assignee(identity)?,

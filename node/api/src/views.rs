@@ -58,14 +58,15 @@ pub struct ViewList {
     pub views: Vec<View>,
 }
 
-/// Returns the channels on which the tenant can receive conversations.
-async fn channels(state: &AppState, tenant: TenantId) -> Result<BTreeSet<String>, Problem> {
+/// Returns the channels on which the tenant can receive conversations, and whether it has a mailbox.
+async fn channels(state: &AppState, tenant: TenantId) -> Result<(BTreeSet<String>, bool), Problem> {
     let of_kind = |kind| list_resources(&*state.backend, tenant, kind);
     let (accounts, lines) = try_join(of_kind(ChannelAccount::KIND), of_kind(VoiceLine::KIND)).await?;
     let mut channels = BTreeSet::from([web_chat().0]);
     let accounts = accounts
         .iter()
         .filter_map(|one| serde_json::from_str::<ChannelAccount>(one.body.as_deref()?).ok());
+    let has_mailbox = accounts.clone().any(|account| account.email.is_some());
     // Web Push accounts only send.
     channels.extend(
         accounts
@@ -73,12 +74,12 @@ async fn channels(state: &AppState, tenant: TenantId) -> Result<BTreeSet<String>
             .map(|account| account.channel),
     );
     channels.extend((!lines.is_empty()).then(|| "voice".to_owned()));
-    Ok(channels)
+    Ok((channels, has_mailbox))
 }
 
 async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Problem> {
     let tenant = identity.tenant;
-    let (mut saved, channels, mut teams, mut queues) = try_join4(
+    let (mut saved, (channels, has_mailbox), mut teams, mut queues) = try_join4(
         state.query(tenant, query::SavedViews(identity.agent())),
         channels(state, tenant),
         resource_names(state, tenant, Team::KIND),
@@ -98,6 +99,15 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
         if identity.agent().is_some() || filter.iter().all(|(_, value)| *value != "me") {
             views.push(View::fixed(ViewKind::BuiltIn, id.to_owned(), name, filter));
         }
+    }
+    if has_mailbox {
+        let filter = [("status", "resolved"), ("quarantine", "true")];
+        views.push(View::fixed(
+            ViewKind::BuiltIn,
+            "quarantine".to_owned(),
+            "Quarantine",
+            &filter,
+        ));
     }
     views.extend(saved.into_iter().map(|(id, view)| View::saved(identity, id, view)));
     let per = |kind, parameter: &str, value: &str, name: &str| {

@@ -126,12 +126,17 @@ pub enum AddressKind {
 pub enum SendResult {
     /// The provider accepted the message. Contains the provider's message ID, if any, which delivery receipts refer to.
     Accepted(Option<String>),
+    /// The provider accepted an email for only some recipients. Contains the address and reason for each of the others.
+    PartlyAccepted(Vec<String>),
     /// The message was permanently rejected for the given reason, and is marked as failed.
     Rejected(String),
     /// The attempt failed and is safe to retry. Contains the reason and the minimum delay in milliseconds.
     ///
     /// The reason is logged and stored where erasure does not reach, so it must not quote the provider's response.
     Retry(String, u64),
+    /// The provider works, but cannot accept this recipient now. Only this message is retried, for a limited time. As
+    /// with `Retry`, the reason must not quote the provider's response.
+    RecipientDeferred(String),
     /// The outcome is unknown, so the provider may have accepted the message. The message is marked as failed and is
     /// not retried.
     Unknown(String),
@@ -144,9 +149,9 @@ impl SendResult {
     /// Returns the value of the `outcome` metric label for this result.
     pub(super) fn label(&self) -> &'static str {
         match self {
-            Self::Accepted(_) => "accepted",
+            Self::Accepted(_) | Self::PartlyAccepted(_) => "accepted",
             Self::Rejected(_) | Self::AddressGone(_) => "rejected",
-            Self::Retry(..) => "retried",
+            Self::Retry(..) | Self::RecipientDeferred(_) => "retried",
             Self::Unknown(_) => "unknown",
         }
     }

@@ -14,7 +14,6 @@ use engine::{AppState, Reply, query};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity};
 use protocol::attribute::Attributes;
-use protocol::frames::web_chat;
 use routing::channels::{AUTOMATIC, ChannelChange, RECIPIENT};
 use routing::command::Command;
 use routing::event::ConversationView;
@@ -25,7 +24,6 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::email::MAIL_ID;
 use crate::recipient::{RegisteredDrivers, known_address};
 use crate::registry;
 use crate::routes::REPLY_DEADLINE;
@@ -177,9 +175,8 @@ async fn change_channel(
     }
     let to = RegisteredDrivers.register_recipient(&state, identity, &start, recipient);
     let to = to.await?;
-    // These describe the previous channel. In a chat, the email's message ID would be whatever the visitor typed.
+    // These describe the previous channel.
     let stale = [AUTOMATIC, RECIPIENT, REPLY_DEADLINE].into_iter();
-    let stale = stale.chain((view.channel == web_chat()).then_some(MAIL_ID));
     let attributes = stale.map(|name| (name.to_owned(), None)).collect();
     let change = ChannelChange {
         conversation: view.conversation,

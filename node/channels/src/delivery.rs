@@ -47,6 +47,7 @@ impl Sink for OutboundChannels {
             return Ok(());
         };
         let destination = AccountDestination {
+            is_mailbox: account.email.is_some(),
             sender: Arc::new(ChannelSender::new(
                 self.state.clone(),
                 leader,
@@ -62,6 +63,7 @@ impl Sink for OutboundChannels {
 }
 
 struct AccountDestination {
+    is_mailbox: bool,
     sender: Arc<ChannelSender>,
     effects: Effects,
 }
@@ -74,6 +76,11 @@ impl Destination for AccountDestination {
 
     fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
         self.sender.wants_if_customer_leaves(event)
+    }
+
+    fn resumes_when_reconfigured(&self) -> bool {
+        // A password can expire over a long weekend, and entering the new one must be enough.
+        self.is_mailbox
     }
 
     fn is_idempotent(&self) -> bool {

@@ -14,8 +14,9 @@ use utoipa_axum::router::OpenApiRouter;
 use webhooks::pages::FeedCaches;
 
 use crate::delivery::OutboundChannels;
-use crate::email::inbound::MailboxCache;
-use crate::email::{imap, lmtp};
+use crate::email::mailboxes::MailboxCache;
+use crate::email::monitor::MailboxMonitor;
+use crate::email::{lmtp, setup};
 use crate::recipient::RegisteredDrivers;
 use crate::widget::{self, WidgetCache};
 use crate::{ChannelCache, continuation, routes};
@@ -39,6 +40,7 @@ pub struct Lmtp {
 impl Feature for ChannelsFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(ChannelCache::default());
+        extensions.insert(setup::AcceptsLmtp(self.lmtp.is_some()));
         extensions.insert(WidgetCache::default());
         extensions.insert::<Arc<dyn ChannelDrivers>>(Arc::new(RegisteredDrivers));
     }
@@ -48,28 +50,32 @@ impl Feature for ChannelsFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes().merge(widget::routes()).merge(continuation::routes())
+        routes::routes()
+            .merge(widget::routes())
+            .merge(continuation::routes())
+            .merge(crate::email::routes::routes())
+            .merge(setup::sign_in::public_routes())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        setup::admin_routes()
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(OutboundChannels {
-            state: state.clone(),
-            pages: state.extension::<FeedCaches>().clone(),
-        })]
+        vec![
+            Arc::new(OutboundChannels {
+                state: state.clone(),
+                pages: state.extension::<FeedCaches>().clone(),
+            }),
+            Arc::new(MailboxMonitor(state.clone())),
+        ]
     }
 
     fn start(&self, engine: &Engine, state: &AppState) {
-        let mailboxes = Arc::new(MailboxCache::default());
-        let arguments = (engine.clone(), state.clone(), Arc::clone(&mailboxes));
-        engine
-            .workers()
-            .spawn_with("imap", arguments, |(engine, state, mailboxes)| {
-                imap::run(engine, state, mailboxes)
-            });
         if let Some(Lmtp { listener, runtime }) = &self.lmtp {
             // A worker runs on the runtime that starts it.
             let _runtime = runtime.enter();
-            let arguments = (Arc::clone(listener), state.clone(), mailboxes);
+            let arguments = (Arc::clone(listener), state.clone(), Arc::new(MailboxCache::default()));
             engine
                 .workers()
                 .spawn_with("lmtp", arguments, |(listener, state, mailboxes)| {

@@ -6,18 +6,15 @@
 //!
 //! # Example
 //!
-//! Parse an inbound email:
+//! Find the conversation that a reply address stands for:
 //!
 //! ```
-//! use channels::email::{ParsedEmail, read};
+//! use channels::email::ids::split_plus_address;
+//! use routing::ids::ConversationId;
 //!
-//! let raw = b"From: Hana <hana@mail.example>\r\nSubject: Order 7\r\n\r\nWhere is my order?";
-//! let parsed = read(raw, "hana@mail.example", ("support@shop.example", None));
-//! let Some(ParsedEmail::Message(message)) = parsed else {
-//!     panic!("expected a customer message");
-//! };
-//! assert_eq!(message.from, "hana@mail.example");
-//! assert_eq!(message.text.trim(), "Where is my order?");
+//! let (mailbox, tag) = split_plus_address("support+0000000000000000000000000000002a@shop.example");
+//! assert_eq!(mailbox, "support@shop.example");
+//! assert_eq!(tag.map(|tag| tag.conversation), Some(ConversationId(42)));
 //! ```
 //!
 //! # Out of scope
@@ -62,10 +59,10 @@ use protocol::frames::Text;
 use routing::channels::{ChannelAddress, DeliveryStatus, SUBJECT, SentMessage, provider_id};
 use routing::command::Command;
 use routing::contacts::ContactUpdate;
-use routing::event::EntryKind;
-use routing::files::ORIGINAL_EMAIL;
-use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
+use routing::event::{Entry, EntryKind, Receipt};
+use routing::ids::{Channel, ConversationId, CustomerId, Seq, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
+use routing::quarantine::QuarantineReason;
 use routing::settings::Classification;
 use runtime::cache::ResourceCache;
 use runtime::egress::Egress;
@@ -95,78 +92,11 @@ pub async fn receive(
     (account, channel): (&str, &str),
     message: InboundMessage,
 ) -> Result<ConversationId, Problem> {
-    files::routes::ensure_link_key(state, tenant).await?;
-    let channel = Channel(channel.to_owned());
-    let address = message.from.clone();
-    let sender = Sender::of(state, tenant, (account, &channel), &message).await?;
-    let customer = sender.customer.clone();
-    let identity = Identity::for_customer(tenant, customer.clone());
-    // A blocked contact must not get through by adding `Reply-To` or by omitting authentication.
-    let claimant = CustomerId::of_unverified_address(&channel.0, &address);
-    for contact in [&customer, sender.owner.as_ref().unwrap_or(&customer), &claimant] {
-        let origin = blocklist::Sender {
-            customer: Some(contact),
-            channel_address: Some(&address),
-            ip: None,
-        };
-        state.check_sender(tenant, origin).await?;
-    }
-    let mut attributes = message.attributes.clone();
-    let name = (message.name.as_deref().or(message.reply_to.as_deref())).unwrap_or(&address);
-    attributes.insert(
-        "name".to_owned(),
-        Attribute::Text(truncate(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
-    );
-    let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
-    start.message = Some(Text::plain(truncate(&message.text, BODY_MAX_BYTES)));
-    start.unless = message
-        .thread
-        .map(ContinueTarget::Thread)
-        .or(message.continues_latest.then_some(ContinueTarget::Last));
-    let classification = classify(state, &identity, &mut start).await?;
-    let text = match message.text.trim() {
-        "" => "–",
-        text => truncate(text, BODY_MAX_BYTES),
-    };
-    let from = ChannelAddress {
-        account: account.into(),
-        address: address.as_str().into(),
-    };
-    // Process an opt-out before committing the message, so that a failure leads to redelivery.
-    let mut stops = false;
-    if is_stop_keyword(&start.attributes, &message.text)
-        && let Some(contact) = sender.consenting_contact(state, tenant, &message).await?
-    {
-        let who = IdentityKind::Customer(contact);
-        stops = opt_out(
-            state,
-            &Identity {
-                who,
-                ..identity.clone()
-            },
-            account,
-        )
-        .await?;
-    }
-    let says_more = message.text.trim().lines().count() > 1;
-    let command = Command::ReceiveMessage {
-        from,
-        claim: sender.claim,
-        provider: provider_id(account, &message.id),
-        thread: message.thread,
-        continues_recent: message.continues_latest,
-        is_opt_out: stops && !says_more,
-        conversation: start.conversation,
-        channel,
-        customer: customer.clone(),
-        attributes: start.attributes,
-        classification,
-        body: Text::plain(text).into(),
-    };
-    let template = (!message.files.is_empty()).then(|| command.clone());
-    let RequestKey { instance, number } = RequestKey::own();
-    let key = Some(identity.key(instance, number));
-    let receipt = commands::submit(&*state.backend, &identity, key, command).await?;
+    let Committed {
+        identity,
+        receipt,
+        template,
+    } = commit(state, tenant, account, channel, &message).await?;
     let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
     let mut there = match receipt.repeated && !message.files.is_empty() {
         true => attachment_sizes(state, tenant, conversation).await?,
@@ -186,10 +116,8 @@ pub async fn receive(
             // The conversation closed during the upload, which discarded it.
             Err(problem) if problem.code == "unknown_file" => return Err(problem),
             Err(problem) => {
-                if name != ORIGINAL_EMAIL {
-                    let name = truncate(&name, routing::limits::NAME_MAX_BYTES);
-                    refused.push(format!("(the attachment {name} was not accepted: {})", problem.detail));
-                }
+                let name = truncate(&name, routing::limits::NAME_MAX_BYTES);
+                refused.push(format!("(the attachment {name} was not accepted: {})", problem.detail));
                 tracing::warn!(%tenant, account, %conversation, why = problem.detail, "failed to store an attachment of an inbound message");
             }
         }
@@ -216,6 +144,109 @@ pub async fn receive(
             }
         }
     }
+    Ok(conversation)
+}
+
+/// An inbound message whose text is committed.
+struct Committed {
+    /// The sender, under whose identity the files are stored.
+    identity: Identity,
+    receipt: Receipt,
+    /// A copy of the command, if the message has files that may need a notice.
+    template: Option<Command>,
+}
+
+/// Commits an inbound message without its files, and adds the sender's address to their contact.
+async fn commit(
+    state: &AppState,
+    tenant: TenantId,
+    account: &str,
+    channel: &str,
+    message: &InboundMessage,
+) -> Result<Committed, Problem> {
+    files::routes::ensure_link_key(state, tenant).await?;
+    let channel = Channel(channel.to_owned());
+    let address = message.from.clone();
+    let sender = Sender::of(state, tenant, (account, &channel), message).await?;
+    let customer = sender.customer.clone();
+    let identity = Identity::for_customer(tenant, customer.clone());
+    // A blocked contact must not get through by adding `Reply-To` or by omitting authentication.
+    let claimant = CustomerId::of_unverified_address(&channel.0, &address);
+    let contacts = [&customer, sender.owner.as_ref().unwrap_or(&customer), &claimant];
+    let reports_block = message
+        .claim
+        .as_ref()
+        .is_some_and(|claim| claim.quarantine == Some(QuarantineReason::Blocked));
+    for contact in contacts {
+        let origin = blocklist::Sender {
+            customer: Some(contact),
+            channel_address: Some(&address),
+            ip: None,
+        };
+        if !reports_block {
+            state.check_sender(tenant, origin).await?;
+        }
+    }
+    let mut attributes = message.attributes.clone();
+    let name = (message.name.as_deref().or(message.requester())).unwrap_or(&address);
+    attributes.insert(
+        "name".to_owned(),
+        Attribute::Text(truncate(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
+    );
+    let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
+    // Quarantined email must not use up the budget for labeling by an LLM.
+    if message.claim.as_ref().is_none_or(|claim| claim.quarantine.is_none()) {
+        start.message = Some(Text::plain(truncate(&message.text, BODY_MAX_BYTES)));
+    }
+    start.unless = message
+        .thread
+        .map(ContinueTarget::Thread)
+        .or(message.continues_latest.then_some(ContinueTarget::Last));
+    let classification = classify(state, &identity, &mut start).await?;
+    let text = match message.text.trim() {
+        "" => "–",
+        text => truncate(text, BODY_MAX_BYTES),
+    };
+    let from = ChannelAddress {
+        account: account.into(),
+        address: address.as_str().into(),
+    };
+    // Process an opt-out before committing the message, so that a failure leads to redelivery.
+    let mut stops = false;
+    if is_stop_keyword(&start.attributes, &message.text)
+        && let Some(contact) = sender.consenting_contact(state, tenant, message).await?
+    {
+        let who = IdentityKind::Customer(contact);
+        stops = opt_out(
+            state,
+            &Identity {
+                who,
+                ..identity.clone()
+            },
+            account,
+        )
+        .await?;
+    }
+    let says_more = message.text.trim().lines().count() > 1;
+    let command = Command::ReceiveMessage {
+        from,
+        claim: sender.claim,
+        // An email has the same ID in every mailbox that it was sent to.
+        provider: provider_id(if message.claim.is_some() { "" } else { account }, &message.id),
+        thread: message.thread,
+        continues_recent: message.continues_latest,
+        is_opt_out: stops && !says_more,
+        conversation: start.conversation,
+        channel,
+        customer: customer.clone(),
+        attributes: start.attributes,
+        classification,
+        body: Text::plain(text).into(),
+    };
+    let template = (!message.files.is_empty()).then(|| command.clone());
+    let RequestKey { instance, number } = RequestKey::own();
+    let key = Some(identity.key(instance, number));
+    let receipt = commands::submit(&*state.backend, &identity, key, command).await?;
     if !sender.new_addresses.is_empty() {
         let by = identity.principal();
         let updates = sender.new_addresses.into_iter();
@@ -231,7 +262,11 @@ pub async fn receive(
             tracing::debug!(%tenant, account, why = problem.detail, "failed to add the sender's address to the contact; retrying with the next message");
         }
     }
-    Ok(conversation)
+    Ok(Committed {
+        identity,
+        receipt,
+        template,
+    })
 }
 
 /// Applies the tenant's routing rules to choose a queue for an inbound message.
@@ -336,7 +371,22 @@ async fn attachment_sizes(
     tenant: TenantId,
     conversation: ConversationId,
 ) -> Result<Vec<u64>, Problem> {
-    let (mut after, mut found) = (0, Vec::new());
+    let entries = entries_after(state, tenant, conversation, 0).await?;
+    let sizes = entries.iter().filter_map(|entry| match entry.kind {
+        EntryKind::File { bytes, .. } => Some(bytes),
+        _ => None,
+    });
+    Ok(sizes.collect())
+}
+
+/// Returns all transcript entries that follow the entry `after`.
+async fn entries_after(
+    state: &AppState,
+    tenant: TenantId,
+    conversation: ConversationId,
+    mut after: Seq,
+) -> Result<Vec<Entry>, Problem> {
+    let mut found = Vec::new();
     loop {
         let limit = ENTRIES_PAGE_MAX;
         let question = query::Entries {
@@ -345,12 +395,10 @@ async fn attachment_sizes(
             limit,
         };
         let page = state.query(tenant, question).await?;
-        found.extend(page.iter().filter_map(|entry| match entry.kind {
-            EntryKind::File { bytes, .. } => Some(bytes),
-            _ => None,
-        }));
-        match page.last().filter(|_| is_full(&page, limit)) {
-            Some(last) => after = last.seq,
+        let next = page.last().filter(|_| is_full(&page, limit)).map(|last| last.seq);
+        found.extend(page);
+        match next {
+            Some(seq) => after = seq,
             None => return Ok(found),
         }
     }
@@ -393,6 +441,8 @@ pub struct Account {
     pub secret_hosts: BTreeMap<String, Vec<String>>,
     /// The client through which a driver must reach every address in the account's settings.
     pub egress: Egress,
+    /// The replicated state of an email account, such as its OAuth tokens. See [`Self::on_node`].
+    pub store: Option<email::MailboxStore>,
 }
 
 impl Account {
@@ -419,7 +469,26 @@ impl Account {
             secrets,
             secret_hosts,
             egress: egress.clone(),
+            store: None,
         })
+    }
+
+    /// Creates an account with the tenant's current secrets.
+    pub(crate) async fn load(
+        state: &AppState,
+        tenant: TenantId,
+        name: &str,
+        settings: ChannelAccount,
+    ) -> Result<Self, Problem> {
+        let mut secrets = engine::service::reads::load_secrets(state, tenant, settings.secrets()).await?;
+        Self::read(&state.egress, name, settings, |secret| Ok(secrets.remove(secret)))
+    }
+
+    /// Connects a saved account to its replicated state. Without it, a mailbox cannot use OAuth or record its health.
+    #[must_use]
+    pub fn on_node(mut self, state: &AppState, tenant: TenantId) -> Self {
+        self.store = Some(email::MailboxStore::new(state, tenant, &self.name));
+        self
     }
 
     /// Returns the account's `secret` resource with this name, or `None` if it does not exist.

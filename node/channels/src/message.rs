@@ -1,10 +1,12 @@
 //! Inbound and outbound message types, and the conversion of outbound content into a form that a channel supports.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::attribute::Attributes;
 use routing::channels::{ChannelAddress, provider_id};
+use routing::email::SenderClaim;
 use routing::features::PushSubscription;
 use routing::ids::{ConversationId, FileId, Seq};
 use routing::verification::VerificationSource;
@@ -25,11 +27,8 @@ pub struct InboundMessage {
     pub id: String,
     /// The sender's address, to which replies are sent.
     pub from: String,
-    /// What vouches for `from`. The default is the channel's provider. Set an unverified source if the sender can choose
-    /// the address freely.
-    pub source: VerificationSource,
-    /// The address that the sender wants replies at, if it differs from `from`. It is never verified.
-    pub reply_to: Option<String>,
+    /// The headers of an email, and what is known about its sender. `None` if the provider vouches for `from`.
+    pub claim: Option<Box<SenderClaim>>,
     /// The body of the message, as plain text.
     pub text: String,
     /// The sender's display name.
@@ -42,6 +41,20 @@ pub struct InboundMessage {
     pub attributes: Attributes,
     /// Attachments, as file name and content.
     pub files: Vec<(String, Bytes)>,
+}
+
+impl InboundMessage {
+    /// Returns what vouches for the sender's address.
+    pub(crate) fn source(&self) -> VerificationSource {
+        self.claim
+            .as_ref()
+            .map_or(VerificationSource::Provider, |claim| claim.email.source)
+    }
+
+    /// Returns the address that needs the answer, if it is not the sender's. It is never verified.
+    pub(crate) fn requester(&self) -> Option<&str> {
+        self.claim.as_ref()?.email.requester_address()
+    }
 }
 
 /// An outbound message to one recipient on a channel.
@@ -76,6 +89,21 @@ pub struct OutboundMessage {
     pub push_subscription: Option<PushSubscription>,
     /// The position of this message in the sequence, if a long text was split into several messages.
     pub part: MessagePart,
+    /// The complete email if the account is a mailbox. It is filled in just before sending.
+    pub email: Option<Arc<OutboundEmail>>,
+}
+
+/// An email that is ready to be encoded.
+#[derive(Debug)]
+pub struct OutboundEmail {
+    /// The sender, recipients, subject, references and list of attachments.
+    pub headers: routing::email::Email,
+    /// The body as plain text, including the signature and quotes.
+    pub text: String,
+    /// The same body as an HTML document.
+    pub html: String,
+    /// The bytes of each of `headers.attachments`, in the same order.
+    pub contents: Vec<Vec<u8>>,
 }
 
 /// The position of an [`OutboundMessage`] in the sequence of messages that a long text was split into, such as 2 of 3.
@@ -228,6 +256,7 @@ impl OutboundMessage {
             attributes: BTreeMap::new(),
             push_subscription: None,
             part: MessagePart::WHOLE,
+            email: None,
         }
     }
 }

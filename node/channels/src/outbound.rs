@@ -29,7 +29,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use crate::channel::{Capabilities, SendResult};
-use crate::email::MAIL_ID;
+use crate::email::outgoing;
 use crate::message::{FileDelivery, MessagePart, OutboundFile, OutboundMessage};
 use crate::registry::{self, ActiveChannel};
 use crate::{Account, RichContent};
@@ -41,9 +41,9 @@ const RECORD_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The lifetime of an attachment's download link, in seconds.
 const FILE_LINK_TTL_S: u64 = 7 * 24 * 3_600;
 
-/// How long to retry delivery to an external participant (a third party in the conversation). Retries are limited
-/// because they block the conversation's later messages.
-const EXTERNAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
+/// How long to retry delivery to an external participant (a third party in the conversation) or a deferred recipient.
+/// The first failure after this time is final, because retries block the conversation's later messages.
+const RECIPIENT_RETRY_WINDOW: Duration = Duration::from_secs(600);
 /// The customer name shown to third parties in a conversation when the real name is unknown or looks like an email
 /// address or phone number.
 const FALLBACK_SENDER_NAME: &str = "Customer";
@@ -56,6 +56,7 @@ pub struct ChannelSender {
     tenant: TenantId,
     name: String,
     capabilities: Capabilities,
+    is_mailbox: bool,
     /// The channel to send with, or an error if the account's settings or secrets are invalid. In that case, every
     /// message fails with this error.
     active: Result<ActiveChannel, String>,
@@ -68,6 +69,14 @@ pub struct ChannelSender {
 enum SendAttempt {
     Done,
     Since(Instant),
+}
+
+/// A failed attempt that is safe to repeat.
+struct RetryableError {
+    reason: String,
+    /// The minimum delay before the next attempt, in milliseconds.
+    retry_after_ms: u64,
+    is_recipient_deferred: bool,
 }
 
 impl ChannelSender {
@@ -83,7 +92,8 @@ impl ChannelSender {
         name: &str,
         said: ChannelAccount,
     ) -> anyhow::Result<Self> {
-        let account = Account::read(&state.egress, name, said, |secret| pages.resource::<Secret>(secret))?;
+        let account = Account::read(&state.egress, name, said, |secret| pages.resource::<Secret>(secret))?
+            .on_node(&state, tenant);
         let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
             format!("the channel account `{name}` is misconfigured: {why}")
@@ -113,6 +123,7 @@ impl ChannelSender {
             tenant,
             name: name.to_owned(),
             capabilities,
+            is_mailbox: account.settings.email.is_some(),
             active,
             tried: Mutex::default(),
         })
@@ -141,14 +152,18 @@ impl ChannelSender {
         struct EventPayload {
             data: TranscriptEntry,
         }
-        if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
+        // A note is sent only if it is in the outbox, as the text of an email in a side conversation.
+        let is_note = self.is_mailbox && event.kind == "conversation.note";
+        if !is_note && !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
             return Vec::new();
         }
         let Ok(EventPayload { data: entry }) = serde_json::from_slice(&event.body) else {
             return Vec::new();
         };
         let html = match &entry.content {
-            EntryContent::Message { body, .. } if body.media_type == markdown::MEDIA_TYPE => {
+            EntryContent::Message { body, .. } | EntryContent::Note { body, .. }
+                if body.media_type == markdown::MEDIA_TYPE =>
+            {
                 Some(markdown::to_html(&body.text))
             }
             _ => None,
@@ -163,6 +178,13 @@ impl ChannelSender {
                 }
                 (author, text, choices, extras, None)
             }
+            EntryContent::Note { body, .. } => (
+                Party::System,
+                text_and_choices(&body).0,
+                Vec::new(),
+                RichContent::default(),
+                None,
+            ),
             EntryContent::File {
                 author,
                 file,
@@ -194,10 +216,10 @@ impl ChannelSender {
             return Vec::new();
         };
         // Do not forward automatic replies, which could trigger more of them in a loop.
-        let is_said = !tenant.is_automatic_reply(entry.conversation, entry.seq);
+        let is_said = !is_note && !tenant.is_automatic_reply(entry.conversation, entry.seq);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
-            author => *author == Party::System,
+            author => *author == Party::System && !is_note,
         };
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
         // Answering an automatic message automatically could loop forever.
@@ -240,6 +262,7 @@ impl ChannelSender {
                 attributes: BTreeMap::new(),
                 push_subscription: None,
                 part: MessagePart::WHOLE,
+                email: None,
             })
             .collect()
     }
@@ -314,18 +337,21 @@ impl ChannelSender {
                 Some(SendAttempt::Since(since)) => since,
                 _ => Instant::now(),
             };
-            let now = match self.send_to(going).await {
+            let result = self.send_to(going).await;
+            let is_limited =
+                going.external.is_some() || result.as_ref().is_err_and(|error| error.is_recipient_deferred);
+            let now = match result {
                 Ok(()) => SendAttempt::Done,
-                Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_RETRY_WINDOW => {
-                    self.record_status(going, DeliveryStatus::Failed(why)).await;
+                Err(error) if is_limited && since.elapsed() > RECIPIENT_RETRY_WINDOW => {
+                    self.record_status(going, DeliveryStatus::Failed(error.reason)).await;
                     SendAttempt::Done
                 }
                 // The failure may be specific to this recipient, so do not mark the whole account as unavailable.
-                Err((why, _)) if going.external.is_some() || self.capabilities.is_notification_only() => {
-                    held = Some(why);
+                Err(error) if is_limited || self.capabilities.is_notification_only() => {
+                    held = Some(error.reason);
                     SendAttempt::Since(since)
                 }
-                Err((why, retry_after_ms)) => return DeliveryOutcome::Unavailable(why, retry_after_ms),
+                Err(error) => return DeliveryOutcome::Unavailable(error.reason, error.retry_after_ms),
             };
             self.tried.lock().insert(this, now);
         }
@@ -336,12 +362,13 @@ impl ChannelSender {
         DeliveryOutcome::Delivered
     }
 
-    /// Sends a message to one recipient and records the result. If the attempt should be retried, returns an error with
-    /// the reason and the minimum delay in milliseconds.
-    async fn send_to(&self, going: &OutboundMessage) -> Result<(), (String, u64)> {
+    /// Sends a message to one recipient and records the result. Returns an error if the attempt should be retried.
+    async fn send_to(&self, going: &OutboundMessage) -> Result<(), RetryableError> {
         let mut parts = Vec::new();
         let result = match &self.active {
             Ok(active) => match self.prepare(active, going).await {
+                // Another email carries this entry, and reports its own result.
+                Ok(prepared) if prepared.is_empty() && self.is_mailbox => return Ok(()),
                 Ok(prepared) => self.send_parts(active, &prepared, &mut parts).await,
                 Err(result) => result,
             },
@@ -350,9 +377,28 @@ impl ChannelSender {
         metrics::channel_sent(result.label());
         let status = match result {
             SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
+            SendResult::PartlyAccepted(refusals) => {
+                for refusal in refusals {
+                    self.record_status(going, DeliveryStatus::Missed(refusal)).await;
+                }
+                DeliveryStatus::Accepted(None)
+            }
             SendResult::Rejected(why) => DeliveryStatus::Failed(why),
             SendResult::Unknown(why) => DeliveryStatus::Failed(format!("{UNCONFIRMED}{why}")),
-            SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
+            SendResult::Retry(reason, retry_after_ms) => {
+                return Err(RetryableError {
+                    reason,
+                    retry_after_ms,
+                    is_recipient_deferred: false,
+                });
+            }
+            SendResult::RecipientDeferred(reason) => {
+                return Err(RetryableError {
+                    reason,
+                    retry_after_ms: 0,
+                    is_recipient_deferred: true,
+                });
+            }
             SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => DeliveryStatus::Failed(why),
             SendResult::AddressGone(why) => {
                 // Remove the subscription, so that later replies can fall back to email.
@@ -386,6 +432,12 @@ impl ChannelSender {
         let support = active.channel.content();
         let mut message = message.clone();
         self.add_conversation_state(&mut message);
+        if self.is_mailbox {
+            message.email = outgoing::prepare(&self.state, self.tenant, &message)
+                .await?
+                .map(Arc::new);
+            return Ok(Vec::from_iter(message.email.is_some().then_some(message)));
+        }
         if let Some(file) = &mut message.file {
             match support.files {
                 FileDelivery::LinkInText | FileDelivery::Url => {
@@ -416,7 +468,9 @@ impl ChannelSender {
             match active.channel.send(message).await {
                 SendResult::Accepted(id) => ids.extend(id),
                 // A retry would duplicate the earlier parts.
-                SendResult::Retry(why, _) if message.part.number > 1 && !self.capabilities.idempotent => {
+                SendResult::Retry(why, _) | SendResult::RecipientDeferred(why)
+                    if message.part.number > 1 && !self.capabilities.idempotent =>
+                {
                     return SendResult::Rejected(format!("only part of the message was sent: {why}"));
                 }
                 other => return other,
@@ -435,11 +489,8 @@ impl ChannelSender {
         message.attributes = names
             .filter_map(|name| Some((name.clone(), word(&view, name)?)))
             .collect();
-        // In a chat, these attributes are whatever the visitor typed, and so is the address that the email goes to.
+        // In a chat, the subject is whatever the visitor typed, and so is the address that the email goes to.
         let is_chat = tenant.is_none_or(|tenant| tenant.reach(message.conversation).is_none());
-        if is_chat {
-            message.attributes.remove(MAIL_ID);
-        }
         if is_chat || view.customer.is_visitor() {
             message.attributes.remove(SUBJECT);
             let subject = verified_word(&view, SUBJECT);

@@ -9,7 +9,6 @@ use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
 use engine::http::input::PathParams;
 use engine::service::addresses::generated_customer_id;
-use engine::service::reads::load_secrets;
 use engine::{AppState, query};
 use percent_encoding::percent_decode_str;
 use policy::resources::ChannelAccount;
@@ -96,10 +95,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     }
     let settings: Option<ChannelAccount> = state.resource(tenant, name).await?;
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
-    let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
-    let account = Account::read(&state.egress, name, settings, |secret| {
-        Ok::<_, Problem>(secrets.remove(secret))
-    })?;
+    let account = Account::load(state, tenant, name, settings).await?;
     // The caller is not authenticated yet, so the reason is only logged.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
         tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are rejected");

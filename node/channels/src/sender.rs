@@ -4,12 +4,13 @@ use engine::service::addresses::{customer_for_address, unverified_contact};
 use engine::{AppState, query};
 use policy::resources::ChannelAccount;
 use routing::contacts::ContactUpdate;
+use routing::email::SenderClaim;
 use routing::ids::{Channel, CustomerId, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
-use routing::verification::{SenderClaim, VerificationSource};
+use routing::verification::VerificationSource;
 use runtime::problem::Problem;
 
-use crate::email::split_plus_address;
+use crate::email::ids::split_plus_address;
 use crate::message::InboundMessage;
 
 /// The sender of an inbound message.
@@ -41,38 +42,35 @@ impl Sender {
         let owner = state.query(tenant, question).await?.into_iter().next();
         let owner = owner.map(|profile| profile.customer);
         let addressee = customer_for_address(owner.clone(), &channel.0, from);
-        let (customer, is_known) = match &message.reply_to {
+        let (customer, is_known) = match message.requester() {
             // Replies go to an address that nothing vouches for, so neither address may lead to its owner's history.
             // This also keeps the users of a web form apart, who all have the form's address in `From`.
             Some(reply_to) => unverified_contact(state, tenant, channel, &format!("{from},{reply_to}")).await?,
-            None if !message.source.is_verified() => unverified_contact(state, tenant, channel, from).await?,
+            None if !message.source().is_verified() => unverified_contact(state, tenant, channel, from).await?,
             None => (addressee.clone(), owner.is_some()),
         };
-        let (address, source) = match &message.reply_to {
+        let (address, source) = match message.requester() {
             Some(reply_to) => (reply_to, VerificationSource::ReplyTo),
-            None => (from, message.source),
+            None => (from.as_str(), message.source()),
         };
-        let update = |address: &String, source| ContactUpdate::Address {
+        let update = |address: &str, source| ContactUpdate::Address {
             channel: channel.clone(),
-            address: address.clone(),
+            address: address.to_owned(),
             theirs: true,
             source,
         };
         let mut new_addresses = Vec::new();
-        if !is_known {
+        if !is_known && !address.is_empty() {
             new_addresses.push(update(address, source));
             // Erasure and legal holds find the contact by either address. Neither is verified for this contact.
-            if message.reply_to.is_some() && is_external_address(state, tenant, account, from).await? {
+            if message.requester().is_some() && is_external_address(state, tenant, account, from).await? {
                 new_addresses.push(update(from, VerificationSource::FromHeader));
             }
         }
-        let claim = (source != VerificationSource::Provider).then(|| {
-            Box::new(SenderClaim {
-                source: message.source,
-                reply_to: message.reply_to.clone(),
-                owner: owner.is_some().then_some(addressee),
-            })
-        });
+        let mut claim = message.claim.clone();
+        if let Some(claim) = &mut claim {
+            claim.owner = owner.is_some().then_some(addressee);
+        }
         Ok(Self {
             customer,
             new_addresses,
@@ -91,7 +89,7 @@ impl Sender {
         tenant: TenantId,
         message: &InboundMessage,
     ) -> Result<Option<CustomerId>, Problem> {
-        if message.source.is_verified() {
+        if message.source().is_verified() {
             return Ok(Some(self.owner.as_ref().unwrap_or(&self.customer).clone()));
         }
         let Some(thread) = message.thread else {

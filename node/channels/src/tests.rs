@@ -2,6 +2,8 @@
 
 mod inbound;
 mod outbound;
+mod receiving;
+mod sending;
 mod verification;
 mod widget;
 
@@ -10,10 +12,14 @@ use std::sync::Arc;
 use runtime::config::settings;
 use testing::TestNode;
 
-async fn rig() -> TestNode {
+pub(crate) async fn rig() -> TestNode {
+    rig_with_files(&settings::blank().files).await
+}
+
+async fn rig_with_files(settings: &runtime::config::FileSettings) -> TestNode {
     TestNode::new(vec![
         Arc::new(webhooks::WebhooksFeature),
-        Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
+        Arc::new(files::FilesFeature::new(settings).unwrap()),
         Arc::new(crate::ChannelsFeature::default()),
     ])
     .await

@@ -217,6 +217,7 @@ mod tests {
         .unwrap();
         let private = URL_SAFE_NO_PAD.encode([7; 32]);
         let account = Account {
+            store: None,
             secret_hosts: Default::default(),
             name: "push".to_owned(),
             settings: account,

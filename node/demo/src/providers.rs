@@ -36,12 +36,42 @@ pub(super) async fn deliver(fixture: &Fixture, ticket: &Ticket, text: &str) -> R
     }
     let Ticket { name, email, .. } = ticket;
     let (_, domain) = email.split_once('@').context("the address has no domain")?;
+    let verdict = ticket.spam.then_some("X-Spam-Flag: YES");
+    let headers = ticket.headers.iter().map(String::as_str).chain(verdict);
     let message = format!(
         "Authentication-Results: mx.hanas-tea.example; dmarc=pass header.from={domain}\nFrom: {name} <{email}>\n\
-         To: {MAILBOX}\nSubject: {}\nMessage-ID: <{id}@{domain}>\nContent-Type: text/plain; charset=utf-8\n\n{text}\n.",
-        ticket.subject.as_deref().unwrap_or_default()
+         To: {MAILBOX}\nSubject: {}\nMessage-ID: <{id}@{domain}>\nMIME-Version: 1.0\n{}{}\n.",
+        ticket.subject.as_deref().unwrap_or_default(),
+        headers.flat_map(|header| [header, "\n"]).collect::<String>(),
+        mime_body(ticket, text),
     );
     send_lmtp(&fixture.lmtp, email, &message.replace('\n', "\r\n")).await
+}
+
+/// Returns the content headers and the body of an email.
+fn mime_body(ticket: &Ticket, text: &str) -> String {
+    let part = |subtype: &str, content: &str| format!("Content-Type: text/{subtype}; charset=utf-8\n\n{content}");
+    let multipart = |subtype: &str, first: &str, second: &str| {
+        format!(
+            "Content-Type: multipart/{subtype}; boundary={subtype}\n\n\
+             --{subtype}\n{first}\n--{subtype}\n{second}\n--{subtype}--"
+        )
+    };
+    let mut body = part("plain", text);
+    if ticket.turns.first().is_none_or(|first| first != text) {
+        return body;
+    }
+    if let Some(html) = &ticket.html {
+        body = multipart("alternative", &body, &part("html", html));
+    }
+    if let Some((name, rows)) = &ticket.csv {
+        let file = format!(
+            "Content-Disposition: attachment; filename={name}\n{}",
+            part("csv", rows)
+        );
+        body = multipart("mixed", &body, &file);
+    }
+    body
 }
 
 fn new_message_id() -> String {

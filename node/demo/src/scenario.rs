@@ -54,6 +54,14 @@ pub(super) struct Ticket {
     pub turns: Vec<String>,
     /// A note in which the supervisor mentions the person who runs the demo.
     pub mention: Option<String>,
+    /// Additional header lines of each email, such as `Cc`.
+    pub headers: Vec<String>,
+    /// The HTML form of the first email.
+    pub html: Option<String>,
+    /// A CSV file that is attached to the first email, as (name, content).
+    pub csv: Option<(String, String)>,
+    /// Whether the mail server marks the email as spam, so that it is quarantined.
+    pub spam: bool,
 }
 
 /// A simulated customer.

@@ -41,6 +41,10 @@ pub(super) async fn arrive(fixture: Arc<Fixture>) {
 }
 
 async fn open(fixture: &Fixture, ticket: &Ticket) -> Result<()> {
+    let (first, rest) = ticket.turns.split_first().context("a ticket has no message")?;
+    if ticket.spam {
+        return providers::deliver(fixture, ticket, first).await;
+    }
     let (personas, customer) = (&fixture.personas, ticket.customer().id());
     let call = async |method, path: &str, body| fixture.call(&personas.supervisor, method, path, body).await;
     let mut addresses = vec![json!({"channel": "email", "address": ticket.email})];
@@ -48,7 +52,6 @@ async fn open(fixture: &Fixture, ticket: &Ticket) -> Result<()> {
     let contact = json!({"fields": {"name": ticket.name}, "add_addresses": addresses});
     call(Method::PATCH, &format!("/v1/contacts/{customer}"), contact).await?;
 
-    let (first, rest) = ticket.turns.split_first().context("a ticket has no message")?;
     providers::deliver(fixture, ticket, first).await?;
     let latest = format!("/v1/contacts/{customer}/conversations?limit=1");
     let latest = call(Method::GET, &latest, Value::Null).await?;

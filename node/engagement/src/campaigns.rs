@@ -100,16 +100,21 @@ pub async fn send(
     JsonBody(to): JsonBody<CampaignRecipient>,
 ) -> Reply<ReceiptBody> {
     let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
-    send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to).await
+    send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to, |text| {
+        Text::plain(text)
+    })
+    .await
 }
 
-/// Sends one campaign message after checking consent, sending hours and agent capacity.
+/// Sends one campaign message after checking consent, sending hours and agent capacity. `format` turns the
+/// campaign's rendered text into the message.
 pub(crate) async fn send_to_recipient(
     state: &AppState,
     identity: &Identity,
     (name, campaign): (String, Campaign),
     key: RequestKey,
     to: CampaignRecipient,
+    format: impl FnOnce(&str) -> Text,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
     let message = campaign
@@ -165,7 +170,7 @@ pub(crate) async fn send_to_recipient(
         customer: start.customer,
         attributes: start.attributes,
         queue: campaign.queue,
-        body: Text::plain(&message.text).into(),
+        body: format(&message.text).into(),
         reply_window_ms: u64::from(campaign.reply_window_hours) * 60 * MINUTE_MS,
         pace_ms,
     };

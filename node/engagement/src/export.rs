@@ -1,5 +1,6 @@
 //! Transcript export as JSON, plain text, vCon or email. An export contains only the entries that its reader may see.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use axum::extract::State;
@@ -9,6 +10,7 @@ use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::message_text::text_and_choices;
+use engine::query::{self, is_full};
 use engine::service::commands::Start;
 use engine::service::reads::visible_entries;
 use engine::service::receipt::ReceiptBody;
@@ -17,11 +19,13 @@ use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
+use protocol::email::EmailEntry;
 use protocol::frames::Text;
 use routing::channels::{ChannelAddress, SUBJECT, TRANSCRIPT_OF};
 use routing::command::{Command, Value as AttributeValue};
-use routing::ids::{AgentId, Channel, ConversationId};
-use routing::limits::BODY_MAX_BYTES;
+use routing::email::{Email, RequesterReason};
+use routing::event::EntryKind;
+use routing::ids::{AgentId, Channel, ConversationId, Seq, TenantId};
 use runtime::clock::written;
 use runtime::limits::{ENTRIES_PAGE_MAX, EXPORT_MAX_BYTES};
 use runtime::problem::Problem;
@@ -31,6 +35,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::emails::{self, Transcript};
 use crate::integrations;
 
 /// Returns the public routes for exporting and emailing transcripts.
@@ -128,7 +133,7 @@ const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 /// Emails the conversation's transcript to the customer.
 ///
 /// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see. A
-/// transcript longer than 32 KiB is truncated to its last 32 KiB. Only staff can call this endpoint, so that it cannot
+/// transcript longer than 32 KiB omits its oldest messages, and says so. Only staff can call this endpoint, so that it cannot
 /// be used to send spam. Customers can use the export endpoint instead.
 ///
 /// # Errors
@@ -162,13 +167,8 @@ pub async fn mail(
         let detail = "this tenant has no active mailbox; create a `channel` resource with `email` settings";
         Problem::unprocessable("no_mailbox", detail)
     })?;
-    let address = match address {
-        Some(address) => address,
-        None => {
-            let (known, _) = integrations::customer(&state, tenant, &view).await?;
-            known["email"].as_str().unwrap_or_default().to_owned()
-        }
-    };
+    let (known, _) = integrations::customer(&state, tenant, &view).await?;
+    let address = address.unwrap_or_else(|| known["email"].as_str().unwrap_or_default().to_owned());
     if !address.contains('@') {
         let detail = format!("`{address}` is not a valid email address; provide one in `address`");
         return Err(Problem::invalid("invalid_value", "/address", detail));
@@ -178,13 +178,20 @@ pub async fn mail(
         Problem::new(StatusCode::CONFLICT, "wrong_state", detail)
     })?;
     let customer = Identity::for_customer(tenant, view.customer.clone());
-    let export = ConversationExport {
-        conversation: state.render_conversation(&customer, &view),
-        entries: all_entries(&state, &customer, conversation).await?,
+    let settings = state.query(tenant, query::Settings).await?;
+    let mut entries = all_entries(&state, &customer, conversation).await?;
+    remove_forwards(&mut entries, all_emails(&state, tenant, conversation).await?);
+    let transcript = Transcript {
+        brand: &name,
+        customer: known["name"].as_str().unwrap_or_default(),
+        language: emails::preference(&view, &known, "language"),
+        time_zones: [
+            emails::preference(&view, &known, "time_zone"),
+            &settings.policy.routing.time_zone,
+        ],
+        entries: &entries,
     };
-    let text = export.text(|agent| state.backend.agent_name(tenant, agent));
-    let begin = text.len().saturating_sub(BODY_MAX_BYTES);
-    let text = &text[text.ceil_char_boundary(begin)..];
+    let (subject, body) = transcript.render(|agent| state.backend.agent_name(tenant, agent));
     let start = Start::new(
         &customer,
         view.customer.clone(),
@@ -201,18 +208,71 @@ pub async fn mail(
         channel: start.channel,
         customer: start.customer,
         attributes: [
-            (SUBJECT.to_owned(), AttributeValue::Text(name)),
+            (SUBJECT.to_owned(), AttributeValue::Text(subject)),
             (TRANSCRIPT_OF.to_owned(), AttributeValue::Text(conversation.to_string())),
         ]
         .into(),
         queue,
-        body: Text::plain(text).into(),
+        body: body.into(),
         reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
     // The audit log cannot be erased, so it does not get the address. The new conversation has it.
     state.audit_change(&identity, "email_transcript", conversation).await?;
     state.submit(&identity, key, command).await
+}
+
+/// Removes the emails that staff forwarded, and their files. They count as the customer's, but can have internal remarks.
+fn remove_forwards(entries: &mut Vec<TranscriptEntry>, mut emails: BTreeMap<Seq, Email>) {
+    emails.retain(|_, email| email.on_behalf_of.as_ref().map(|other| other.reason) == Some(RequesterReason::Forward));
+    // An email's list of attachments can be incomplete.
+    let mut follows_forward = false;
+    entries.retain(|entry| match &entry.content {
+        EntryContent::Message { author, .. } => {
+            let is_forward = emails.contains_key(&entry.seq);
+            if *author == Party::Customer {
+                follows_forward = is_forward;
+            }
+            !is_forward
+        }
+        EntryContent::File {
+            author: Party::Customer,
+            file,
+            ..
+        } => {
+            let mut attachments = emails.values().flat_map(|email| &email.attachments);
+            !follows_forward && !attachments.any(|attachment| attachment.file == *file)
+        }
+        _ => true,
+    });
+}
+
+/// Returns a conversation's emails by the sequence number of the entry that holds their text.
+pub(crate) async fn all_emails(
+    state: &AppState,
+    tenant: TenantId,
+    conversation: ConversationId,
+) -> Result<BTreeMap<Seq, Email>, Problem> {
+    let (mut emails, mut next, limit) = (BTreeMap::new(), Some(0), ENTRIES_PAGE_MAX);
+    while let Some(after) = next {
+        let page = state
+            .query(
+                tenant,
+                query::Entries {
+                    conversation,
+                    after,
+                    limit,
+                },
+            )
+            .await?;
+        next = page.last().filter(|_| is_full(&page, limit)).map(|last| last.seq);
+        for entry in page {
+            if let EntryKind::Email { of, email } = entry.kind {
+                emails.insert(of, *email);
+            }
+        }
+    }
+    Ok(emails)
 }
 
 async fn all_entries(
@@ -258,6 +318,33 @@ fn author_and_text(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
         EntryContent::Whisper { agent, body } => Some((Party::Agent { agent: *agent }, body)),
         _ => None,
     }
+}
+
+/// Describes an email's sender, recipients and subject, one header per line.
+fn email_headers(email: &EmailEntry) -> String {
+    let mut text = match (email.from.address.as_str(), email.verification.verified) {
+        ("", _) => format!("* message {} is an email", email.of),
+        (address, true) => format!("* message {} is from {address} (verified)", email.of),
+        (address, false) => format!("* message {} is from {address} (unverified)", email.of),
+    };
+    let requester = Vec::from_iter(email.on_behalf_of.iter().map(|other| other.requester.clone()));
+    for (header, mailboxes) in [
+        ("On behalf of (unverified)", &requester),
+        ("Reply-To (unverified)", &email.reply_to),
+        ("To", &email.to),
+        ("Cc", &email.cc),
+        ("Bcc", &email.bcc),
+    ] {
+        let addresses: Vec<_> = mailboxes.iter().map(|mailbox| mailbox.address.as_str()).collect();
+        if !addresses.is_empty() {
+            let _ = write!(text, "\n{header}: {}", addresses.join(", "));
+        }
+    }
+    let _ = write!(text, "\nSubject: {}", email.subject);
+    if let Some(file) = email.content.filter(|_| email.truncated) {
+        let _ = write!(text, "\nThe complete text is at /v1/files/{file}/email-content");
+    }
+    text
 }
 
 impl ConversationExport {
@@ -322,23 +409,7 @@ impl ConversationExport {
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
                 EntryContent::ChannelChanged { channel } => format!("* continued by {channel}"),
                 EntryContent::Identified { was } => format!("* the customer was identified (previously {was})"),
-                EntryContent::Sender {
-                    of,
-                    address,
-                    verification,
-                    reply_to,
-                } => {
-                    let state = if verification.verified {
-                        "verified"
-                    } else {
-                        "unverified"
-                    };
-                    let reply_to = reply_to.iter().map(|to| format!(", with Reply-To {to} (unverified)"));
-                    format!(
-                        "* message {of} is from {address} ({state}){}",
-                        reply_to.collect::<String>()
-                    )
-                }
+                EntryContent::Email(email) => email_headers(email),
                 EntryContent::Undelivered { of, why, unconfirmed } => match unconfirmed {
                     true => format!("* message {of} may not have reached the customer: {why}"),
                     false => format!("* message {of} did not reach the customer: {why}"),
@@ -362,6 +433,11 @@ impl ConversationExport {
         let mut parties = vec![Party::Customer];
         let mut here = Vec::new();
         let mut dialog = Vec::new();
+        let emails = self.entries.iter().filter_map(|entry| match &entry.content {
+            EntryContent::Email(email) => Some((email.of, email)),
+            _ => None,
+        });
+        let emails: BTreeMap<_, _> = emails.collect();
         for entry in &self.entries {
             let mut place = |party: Party| {
                 let known = parties.iter().position(|known| *known == party);
@@ -389,7 +465,19 @@ impl ConversationExport {
                 _ => None,
             };
             let mut all = vec![writer];
-            for reader in to_customer.into_iter().chain(here.iter().copied()) {
+            let email = emails.get(&entry.seq);
+            let mut recipients = Vec::new();
+            if let Some(email) = email {
+                // Outside side conversations, `To` is the customer or the mailbox.
+                let to = email.to.iter().filter(|_| email.side.is_some());
+                for mailbox in to.chain(&email.cc).chain(&email.bcc) {
+                    recipients.push(place(Party::ThirdParty {
+                        address: mailbox.address.clone(),
+                    }));
+                }
+            }
+            let message_id = email.and_then(|email| email.message_id.clone());
+            for reader in to_customer.into_iter().chain(here.iter().copied()).chain(recipients) {
                 if !all.contains(&reader) {
                     all.push(reader);
                 }
@@ -402,7 +490,7 @@ impl ConversationExport {
                 "body": body.text,
                 "encoding": "none",
                 "application": self.conversation.channel.0,
-                "message_id": format!("{}/{}", entry.conversation, entry.seq),
+                "message_id": message_id.unwrap_or_else(|| format!("{}/{}", entry.conversation, entry.seq)),
             }));
         }
         let party = |party: &Party| {
@@ -410,19 +498,26 @@ impl ConversationExport {
             if let Party::Agent { agent } | Party::Supervisor { agent: Some(agent), .. } = party {
                 said["uuid"] = json!(uuid::Uuid::from_u128(agent.0));
             }
+            if let Party::ThirdParty { address } = party {
+                said["mailto"] = json!(address);
+            }
             said
         };
         let last_ms = self
             .entries
             .last()
             .map_or(self.conversation.started_at_ms, |entry| entry.at_ms);
-        json!({
+        let mut vcon = json!({
             "vcon": "0.4.0",
             "uuid": uuid::Uuid::from_u128(self.conversation.conversation.0),
             "created_at": written(self.conversation.started_at_ms),
             "updated_at": written(last_ms),
             "parties": parties.iter().map(party).collect::<Vec<_>>(),
             "dialog": dialog,
-        })
+        });
+        if let Some(subject) = &self.conversation.subject {
+            vcon["subject"] = json!(subject);
+        }
+        vcon
     }
 }

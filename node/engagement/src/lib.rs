@@ -30,6 +30,7 @@
 
 pub mod campaigns;
 pub mod conversions;
+mod emails;
 pub mod export;
 mod feature;
 pub mod integrations;

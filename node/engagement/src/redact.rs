@@ -1,12 +1,16 @@
 //! Redaction of one message, note or file, and of the copies that the cluster made of it.
 
+mod emails;
+mod quotes;
+mod subject;
+
 use std::collections::BTreeMap;
 
 use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::message_text::text_and_choices;
-use engine::query::{self, FileState, is_full};
+use engine::query::{self, FileState};
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -21,7 +25,6 @@ use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, Seq};
 use routing::keys::Slot;
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
-use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -53,14 +56,15 @@ pub struct RedactEntryRequest {
 ///
 /// The whole entry, or each occurrence of the given substrings, is replaced with `[redacted]`. A file is deleted. The
 /// stored originals of emails that can contain the text are deleted, and emailed copies of the transcript are redacted.
-/// The conversation may be open, closed or archived.
+/// An email also loses its HTML, and its subject is redacted like its text. Redact an `email` entry to remove text from
+/// the subject alone. The conversation may be open, closed or archived.
 ///
 /// # Errors
 ///
 /// - 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller.
 /// - 404 `unknown_entry` if the conversation has no such entry.
 /// - 409 `legal_hold` if the conversation is under a legal hold.
-/// - 422 `invalid_value` if the entry is not a message, note or file, or does not contain one of the substrings.
+/// - 422 `invalid_value` if the entry is not a message, note, file or email, or does not contain one of the substrings.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/entries/{seq}/redact", tag = "messages", request_body = RedactEntryRequest,
     params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
@@ -78,7 +82,7 @@ pub async fn redact_entry(
     let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
     let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
     let (entry, slot) = found.ok_or_else(unknown)?;
-    let command = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
+    let (mut command, removed) = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
     // An emailed transcript contains only the entries that the customer can see.
     let is_public = entry.kind.for_customer();
     let mut copies = Vec::new();
@@ -95,39 +99,53 @@ pub async fn redact_entry(
         .collect();
     privacy::must_not_be_held(&state, tenant, &affected).await?;
 
+    let subject = match substrings {
+        None => subject::Subject::introduced_by(&crate::export::all_emails(&state, tenant, conversation).await?, seq),
+        Some(_) => None,
+    };
+    let attributes = BTreeMap::from_iter(subject.as_ref().and_then(|subject| subject.attribute(&view)));
+    if let Command::Redact(redaction) = &mut command {
+        redaction.attributes.retain(|name, _| !attributes.contains_key(name));
+    }
+
     // The entry itself comes last, so that an interrupted request can be retried.
     if let EntryKind::File { file, .. } = entry.kind {
         delete_file(&state, &identity, file).await?;
     }
-    if matches!(
-        entry.kind,
-        EntryKind::Message { .. } | EntryKind::File { private: false, .. }
-    ) {
-        delete_original_emails(&state, &identity, conversation, seq).await?;
-    }
+    let emails = emails::EmailRedaction {
+        state: &state,
+        identity: &identity,
+        target: &entry,
+        substrings: substrings.as_deref(),
+        removed: &removed,
+        subject: subject.as_ref(),
+        attributes: &attributes,
+    };
+    emails.apply(conversation).await?;
     for copy in &copies {
         let conversation = copy.conversation;
-        delete_original_emails(&state, &identity, conversation, 0).await?;
+        emails.apply(conversation).await?;
         if let Some((entry, slot)) = state
             .query(tenant, query::EntryVersion { conversation, seq: 1 })
             .await?
         {
-            let command = redaction(&identity, copy, (&entry, slot), None)?;
+            let (command, _) = redaction(&identity, copy, (&entry, slot), None)?;
             let _ = state.submit(&identity, RequestKey::own(), command).await?;
         }
     }
     state.submit(&identity, RequestKey::own(), command).await
 }
 
-/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none.
+/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none. Also returns
+/// the removed texts that are long enough to look for elsewhere.
 fn redaction(
     identity: &Identity,
     view: &ConversationView,
     (entry, expected): (&Entry, Option<Slot>),
     substrings: Option<&[String]>,
-) -> Result<Command, Problem> {
+) -> Result<(Command, Vec<String>), Problem> {
     let invalid = |detail: &str| Problem::invalid("invalid_value", "/substrings", detail);
-    let (kind, body) = match &entry.kind {
+    let (mut kind, body) = match &entry.kind {
         EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
         EntryKind::Note { by, body } => (RedactedKind::Note(by.clone()), Text::from(body)),
         EntryKind::Whisper { agent, body } => (RedactedKind::Whisper(*agent), Text::from(body)),
@@ -143,8 +161,18 @@ fn redaction(
             name, private: true, ..
         } => (RedactedKind::Note(identity.principal()), Text::plain(name.as_str())),
         EntryKind::File { author, name, .. } => (RedactedKind::Message(author.clone()), Text::plain(name.as_str())),
+        EntryKind::Email { of, email } => {
+            let subject = Text::plain(email.subject.as_str());
+            (
+                RedactedKind::Email {
+                    of: *of,
+                    email: email.clone(),
+                },
+                subject,
+            )
+        }
         _ => {
-            let detail = "only messages, notes and attachments can be redacted";
+            let detail = "only messages, notes, email subjects and attachments can be redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
     };
@@ -167,7 +195,11 @@ fn redaction(
     let mut removed = substrings.map_or_else(|| vec![original.trim().to_owned()], <[String]>::to_vec);
     removed.retain(|part| part.len() >= COPY_MIN_BYTES);
     let attributes = attributes_without(view, &removed);
-    Ok(Command::Redact(Box::new(Redaction {
+    if let RedactedKind::Email { email, .. } = &mut kind {
+        (email.subject, email.original) = (text.clone(), None);
+        **email = std::mem::take(&mut **email).fit();
+    }
+    let command = Command::Redact(Box::new(Redaction {
         conversation: entry.conversation,
         seq: entry.seq,
         expected,
@@ -177,13 +209,18 @@ fn redaction(
         body: Text::plain(text.as_str()).into(),
         attributes,
         by: identity.principal(),
-    })))
+    }));
+    Ok((command, removed))
 }
 
 /// Replaces every occurrence of `parts` in `text`, and truncates the result to `max_bytes`. Occurrences that overlap or
 /// touch get one placeholder.
 fn remove(text: &str, parts: &[String], max_bytes: usize) -> String {
-    let mut hidden = vec![false; text.len()];
+    remove_with(text, parts, vec![false; text.len()], max_bytes)
+}
+
+/// Like [`remove`], but also replaces the bytes of `text` that are marked in `hidden`.
+fn remove_with(text: &str, parts: &[String], mut hidden: Vec<bool>, max_bytes: usize) -> String {
     for (at, part) in parts.iter().flat_map(|part| text.match_indices(part.as_str())) {
         hidden[at..at + part.len()].fill(true);
     }
@@ -220,35 +257,6 @@ async fn delete_file(state: &AppState, identity: &Identity, file: FileId) -> Res
     match state.query(identity.tenant, query::File(file)).await? {
         Some(FileState::Whole(head)) => files::routes::delete_file(state, identity, &head).await,
         _ => Ok(()),
-    }
-}
-
-/// Deletes the stored originals of the emails after the entry `after`. The first one contains the entry if that came by
-/// email, and the others may quote it. Their encodings make it unreliable to remove only the text.
-async fn delete_original_emails(
-    state: &AppState,
-    identity: &Identity,
-    conversation: ConversationId,
-    mut after: Seq,
-) -> Result<(), Problem> {
-    loop {
-        let entries = query::Entries {
-            conversation,
-            after,
-            limit: ENTRIES_PAGE_MAX,
-        };
-        let page = state.query(identity.tenant, entries).await?;
-        for entry in &page {
-            if let EntryKind::File { file, name, .. } = &entry.kind
-                && name == ORIGINAL_EMAIL
-            {
-                delete_file(state, identity, *file).await?;
-            }
-        }
-        match page.last().filter(|_| is_full(&page, ENTRIES_PAGE_MAX)) {
-            Some(last) => after = last.seq,
-            None => return Ok(()),
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use backon::{ExponentialBuilder, Retryable};
 use routing::command::Command;
 use routing::ids::TenantId;
 use routing::rejection::Rejection;
-use routing::resources::{Checkpoint, ResourceId};
+use routing::resources::{Checkpoint, CheckpointSlot, ResourceId};
 use runtime::error::EngineError;
 use runtime::keyed_mutex::KeyedMutex;
 use serde::Serialize;
@@ -41,7 +41,20 @@ pub async fn read<T: DeserializeOwned + Default>(
     tenant: TenantId,
     resource: &ResourceId,
 ) -> Result<(T, Checkpoint), EngineError> {
-    match core.query(tenant, query::Checkpoint(resource.clone())).await? {
+    read_slot(core, tenant, resource, CheckpointSlot::Progress).await
+}
+
+/// Like [`read`], for the value in any of the resource's checkpoints.
+///
+/// # Errors
+/// See [`read`].
+pub async fn read_slot<T: DeserializeOwned + Default>(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    resource: &ResourceId,
+    slot: CheckpointSlot,
+) -> Result<(T, Checkpoint), EngineError> {
+    match core.query(tenant, query::Checkpoint(resource.clone(), slot)).await? {
         Some(kept) => Ok((serde_json::from_str(&kept.content).unwrap_or_default(), kept)),
         None => Err(EngineError::Rejected(Rejection::UnknownResource(resource.to_string()))),
     }
@@ -59,9 +72,23 @@ pub async fn change<T: Serialize + DeserializeOwned + Default>(
     resource: &ResourceId,
     change: impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
+    change_slot(core, tenant, resource, CheckpointSlot::Progress, change).await
+}
+
+/// Like [`change`], for the value in any of the resource's checkpoints.
+///
+/// # Errors
+/// See [`change`].
+pub async fn change_slot<T: Serialize + DeserializeOwned + Default>(
+    core: &dyn CommandExecutor,
+    tenant: TenantId,
+    resource: &ResourceId,
+    slot: CheckpointSlot,
+    change: impl Fn(&mut T) -> bool,
+) -> Result<bool, EngineError> {
     let alone = timeout(WAIT_MAX, WRITING.lock((tenant, resource.clone()))).await;
     let _alone = alone.map_err(|_| OVERLOADED)?;
-    let attempt = || try_change::<T>(core, tenant, resource, &change);
+    let attempt = || try_change::<T>(core, tenant, resource, slot, &change);
     match attempt.retry(BACKOFF).when(is_conflict).await {
         Err(error) if is_conflict(&error) => Err(OVERLOADED),
         result => result,
@@ -72,14 +99,16 @@ async fn try_change<T: Serialize + DeserializeOwned + Default>(
     core: &dyn CommandExecutor,
     tenant: TenantId,
     resource: &ResourceId,
+    slot: CheckpointSlot,
     change: &impl Fn(&mut T) -> bool,
 ) -> Result<bool, EngineError> {
-    let (mut counter, kept) = read::<T>(core, tenant, resource).await?;
+    let (mut counter, kept) = read_slot::<T>(core, tenant, resource, slot).await?;
     if !change(&mut counter) {
         return Ok(false);
     }
     let command = Command::Checkpoint {
         resource: resource.clone(),
+        slot,
         expected: kept.revision,
         content: json!(counter).to_string().into(),
     };

@@ -242,6 +242,7 @@ queries! {
         Conversation: Plain -> Option<ConversationView>,
         Conversations: Plain -> Vec<ConversationView>,
         ClosedConversations: Plain -> Vec<ConversationView>,
+        ReplyAddress: Plain -> Option<routing::channels::ChannelAddress>,
         StoredConversation: Plain -> Option<routing::event::ClosedConversation>,
         SentByProvider: Plain -> Option<(ConversationId, routing::ids::Seq)>,
         Entries: Plain -> Vec<Entry>,

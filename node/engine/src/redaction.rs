@@ -42,6 +42,8 @@ pub(crate) enum UserText<'a> {
     Text(&'a mut String, usize),
     /// A name or address that must stay usable, so only card numbers are masked.
     Identifier(&'a mut String),
+    /// The headers of an email. Its addresses and message IDs must stay usable.
+    Email(&'a mut routing::email::Email),
     Tags(&'a mut BTreeSet<String>),
     Attributes(&'a mut BTreeMap<String, Value>),
     AttributeChanges(&'a mut BTreeMap<String, Option<Value>>),
@@ -57,6 +59,7 @@ impl UserText<'_> {
             Self::Body(body) => redact_body(rules, body),
             Self::Text(text, max_bytes) => within(text, max_bytes, |text| rules.redact(text)),
             Self::Identifier(text) => rules.redact_cards(text),
+            Self::Email(email) => email.edit_text(|text| rules.redact(text)),
             Self::Tags(tags) => *tags = std::mem::take(tags).into_iter().map(identifier).collect(),
             Self::Attributes(attributes) => {
                 for (name, mut value) in std::mem::take(attributes) {
@@ -122,6 +125,18 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::PostWhisper { body, .. }
         | Command::Mention { body, .. } => vec![UserText::Body(body)],
         Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
+        Command::ReceiveMessage {
+            attributes,
+            body,
+            claim: Some(claim),
+            ..
+        } => {
+            vec![
+                Attributes(attributes),
+                UserText::Body(body),
+                UserText::Email(&mut claim.email),
+            ]
+        }
         Command::ReceiveMessage { attributes, body, .. } | Command::BeginOutbound { attributes, body, .. } => {
             vec![Attributes(attributes), UserText::Body(body)]
         }
@@ -138,6 +153,8 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             &mut start.message,
             &mut start.callback,
         ),
+        Command::SendEmail(request) => vec![UserText::Body(&mut request.body), UserText::Email(&mut request.email)],
+        Command::RecordEmail(request) => vec![UserText::Email(&mut request.email)],
         Command::SetAttributes { attributes, .. } => vec![AttributeChanges(attributes)],
         Command::UpdateContacts { updates, .. } => updates
             .iter_mut()
@@ -153,11 +170,11 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         // Mail servers quote the message that they refuse.
         Command::UpdateDelivery { status, .. } => match status {
             DeliveryStatus::Failed(reason) | DeliveryStatus::Missed(reason) => vec![Text(reason, REMARK_MAX_BYTES)],
+            DeliveryStatus::Bounced(bounce) => vec![Text(&mut bounce.reason, REMARK_MAX_BYTES)],
             DeliveryStatus::Accepted(_) | DeliveryStatus::Delivered | DeliveryStatus::Read => Vec::new(),
         },
-        // The reserved name restricts the file to staff.
-        Command::BeginFile { name, .. } if name.as_str() == routing::files::ORIGINAL_EMAIL => Vec::new(),
-        Command::BeginFile { name, .. } => vec![Text(name, NAME_MAX_BYTES)],
+        Command::BeginFile { name, .. } => file_name(name),
+        Command::StoreFile(file) => file_name(&mut file.name),
         Command::SignIn { presence, .. } | Command::SetPresence { presence, .. } => match presence {
             PresenceChange::Away(reason) => vec![Identifier(reason)],
             PresenceChange::Available | PresenceChange::Draining => Vec::new(),
@@ -244,6 +261,14 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Reroute { .. }
         | Command::SetPushSubscription { .. } => Vec::new(),
     }
+}
+
+fn file_name(name: &mut String) -> Vec<UserText<'_>> {
+    // The reserved name restricts the file to staff.
+    if name.as_str() == routing::files::ORIGINAL_EMAIL {
+        return Vec::new();
+    }
+    vec![UserText::Text(name, routing::limits::FILE_NAME_MAX_BYTES)]
 }
 
 fn start_text<'a>(
@@ -368,7 +393,7 @@ mod tests {
                 by,
                 name: format!("{CARD}.png"),
                 bytes: 1,
-                private: false,
+                role: routing::files::FileRole::Message,
             },
             Command::Close {
                 conversation,

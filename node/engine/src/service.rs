@@ -19,6 +19,7 @@ pub mod reads;
 pub mod receipt;
 pub mod redact_errors;
 pub mod request_key;
+pub mod resource_checks;
 pub mod scope;
 pub mod signed;
 pub mod tags;

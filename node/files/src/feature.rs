@@ -32,7 +32,7 @@ impl Feature for FilesFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes()
+        routes::routes().merge(crate::email_routes::routes())
     }
 
     fn start(&self, engine: &Engine, _: &AppState) {

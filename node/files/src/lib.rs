@@ -36,6 +36,9 @@
 //! the `engine` crate stores the parts that stay in the cluster.
 
 mod deleted_tenants;
+pub mod email;
+mod email_routes;
+mod eml;
 pub mod erased;
 mod feature;
 pub mod orphans;
@@ -96,6 +99,11 @@ impl FileService {
         if self.scanner.is_none() && self.store.is_none() {
             return Ok(None);
         }
+        self.wait_for_permit().await
+    }
+
+    /// Like [`Self::acquire_permit`], for work that buffers a file in every configuration.
+    async fn wait_for_permit(&self) -> Result<Option<SemaphorePermit<'_>>, EngineError> {
         let turn = timeout(PERMIT_TIMEOUT, self.permits.acquire()).await;
         let retry_after_ms = PERMIT_TIMEOUT.as_millis() as u64;
         let turn = turn.map_err(|_| EngineError::Overloaded { retry_after_ms })?;

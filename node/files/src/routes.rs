@@ -26,7 +26,7 @@ use futures::{StreamExt, stream};
 use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
 use routing::command::Command;
-use routing::files::{Blob, FileHead, Upload, parts};
+use routing::files::{Blob, FileHead, FileRole, Upload, clean_name, parts};
 use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, TenantId};
 use routing::limits::{FILE_MAX_BYTES, FILE_PART_MAX_BYTES};
@@ -72,11 +72,14 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct UploadParams {
-    /// The file name. Only the last 64 bytes of a longer name are used. Defaults to the name in the tus metadata, or
+    /// The file name. A name of more than 255 bytes is shortened. Defaults to the name in the tus metadata, or
     /// `file`.
     pub name: Option<String>,
     /// Whether the file is internal, like a note. Only staff can upload or see such a file. Defaults to `false`.
     pub private: Option<bool>,
+    /// Whether to keep the file for an email instead of posting it. Only staff can upload such a file, and only they can
+    /// see it until the email is sent. Defaults to `false`.
+    pub staged: Option<bool>,
 }
 
 /// The result of a completed upload.
@@ -84,7 +87,7 @@ pub struct UploadParams {
 pub struct UploadResponse {
     /// The ID of the new file.
     pub file: FileId,
-    /// The receipt for the command that added the file to the conversation's transcript.
+    /// The receipt for the command that stored the file. It has no `seq` if the file is staged.
     pub receipt: ReceiptBody,
     /// The media type, as detected from the file's contents.
     pub media_type: String,
@@ -112,6 +115,9 @@ pub struct DownloadParams {
 #[derive(Debug, Serialize, Deserialize)]
 struct LinkClaims {
     file: FileId,
+    /// The position of the attachment to download, if the file is an email.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    part: Option<String>,
     exp: u64,
 }
 
@@ -121,7 +127,7 @@ fn link_key(tenant: TenantId) -> String {
     format!("files.{tenant}")
 }
 
-fn unknown() -> Problem {
+pub(crate) fn unknown() -> Problem {
     Problem::not_found("unknown_file", "the file was not found")
 }
 
@@ -147,31 +153,6 @@ fn metadata_filename(headers: &HeaderMap) -> Option<String> {
     String::from_utf8(STANDARD.decode(name.trim()).ok()?).ok()
 }
 
-/// Removes control characters and path separators from a file name. A long name is truncated from the front to preserve
-/// its extension.
-fn truncate_name(name: &str) -> String {
-    let name: String = name
-        .chars()
-        .filter(|c| !c.is_control() && *c != '/' && *c != '\\')
-        .collect();
-    let mut from = name.len().saturating_sub(routing::limits::NAME_MAX_BYTES);
-    while !name.is_char_boundary(from) {
-        from += 1;
-    }
-    match &name[from..] {
-        "" => "file".to_owned(),
-        name => name.to_owned(),
-    }
-}
-
-/// Returns the name to store a file under that is not the original of an email, so that it cannot pass for one.
-pub fn ordinary_name(name: &str) -> String {
-    match truncate_name(name) {
-        name if name == routing::files::ORIGINAL_EMAIL => format!("attached-{name}"),
-        name => name,
-    }
-}
-
 fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, String)>) -> Response {
     let mut response = status.into_response();
     response
@@ -195,7 +176,7 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
 ///
 /// - 400 `body_unreadable` if the body is shorter than its declared length.
 /// - 411 `length_required` if the length header is missing.
-/// - 413 `body_too_large` if the file exceeds 10 MiB.
+/// - 413 `body_too_large` if the file exceeds 10 MiB, or 25 MiB if it is staged.
 /// - 422 `file_infected` if the virus scanner detects malware.
 /// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(
@@ -209,11 +190,14 @@ pub async fn create_upload(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-    QueryParams(UploadParams { name, private }): QueryParams<UploadParams>,
+    QueryParams(UploadParams { name, private, staged }): QueryParams<UploadParams>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let private = private.unwrap_or(false);
-    let action = if private { Action::PostNote } else { Action::PostMessage };
+    let (role, action) = match (staged, private) {
+        (Some(true), _) => (FileRole::Staged, Action::PostNote),
+        (_, Some(true)) => (FileRole::Note, Action::PostNote),
+        _ => (FileRole::Message, Action::PostMessage),
+    };
     state.authorize(&identity, action, conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
@@ -222,8 +206,8 @@ pub async fn create_upload(
         let detail = format!("the `{length}` header must specify the file size in bytes");
         return Err(Problem::new(StatusCode::LENGTH_REQUIRED, "length_required", detail));
     };
-    if bytes > FILE_MAX_BYTES {
-        let detail = format!("the file exceeds the size limit of {FILE_MAX_BYTES} bytes");
+    if bytes > role.max_bytes() {
+        let detail = format!("the file exceeds the size limit of {} bytes", role.max_bytes());
         return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail));
     }
     let file = FileId(clock::new_id());
@@ -231,9 +215,9 @@ pub async fn create_upload(
         file,
         conversation,
         by: identity.principal(),
-        name: ordinary_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
+        name: clean_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
         bytes,
-        private,
+        role,
     };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
     let location = (header::LOCATION, format!("/v1/files/{file}"));
@@ -281,20 +265,12 @@ pub async fn store_attachment(
         file,
         conversation,
         by: identity.principal(),
-        name: truncate_name(name),
+        name: clean_name(name),
         bytes,
-        private: false,
+        role: FileRole::Message,
     };
     let begun = state.submit(identity, RequestKey::own(), command).await;
-    // The file's own size was checked above, so these errors mean that the tenant has no room for it.
-    let _ = begun.map_err(|problem| match problem.code {
-        "too_large" | "too_many_uploads" | "quota_exceeded" => Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "file_store_unavailable",
-            problem.detail,
-        ),
-        _ => problem,
-    })?;
+    let _ = begun.map_err(retry_if_full)?;
     let sent = match append_body(state, identity, (file, bytes, 0), Body::from(content)).await {
         Ok(_) => finish(state, identity, file).await,
         Err(problem) => Err(problem),
@@ -305,9 +281,21 @@ pub async fn store_attachment(
     sent.map(drop)
 }
 
+/// Makes the rejection of a new file retryable if the tenant has no room for it. Check the file's own size first.
+pub(crate) fn retry_if_full(problem: Problem) -> Problem {
+    match problem.code {
+        "too_large" | "too_many_uploads" | "quota_exceeded" => Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "file_store_unavailable",
+            problem.detail,
+        ),
+        _ => problem,
+    }
+}
+
 /// Deletes an upload that can never be finished, either because it was rejected or because the client never received
 /// its ID.
-async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
+pub(crate) async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file };
     if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
         tracing::debug!(%file, why = problem.detail, "failed to delete an aborted upload; it expires after a day");
@@ -365,10 +353,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
         file,
     };
     scan(state, identity, &whose, &kept).await?;
-    let elsewhere = match &state.extension::<Arc<FileService>>().store {
-        Some(store) => store.put(&whose, &key(state, &whose).await?, &kept).await,
-        None => false,
-    };
+    let elsewhere = copy_to_store(state, &whose, &kept).await?;
     let media_type = media_type(kept.first().map_or(&[], |Blob(first)| first));
     drop((kept, turn));
     let command = Command::FinishFile {
@@ -385,8 +370,22 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
     })
 }
 
+/// Copies a file to the object store. Returns `false` if it must stay in the cluster.
+pub(crate) async fn copy_to_store(state: &AppState, whose: &FileRef, parts: &[Blob]) -> Result<bool, Problem> {
+    Ok(match &state.extension::<Arc<FileService>>().store {
+        // An empty object has no byte range to read.
+        Some(store) if !parts.is_empty() => store.put(whose, &key(state, whose).await?, parts).await,
+        _ => false,
+    })
+}
+
 /// Scans an upload if a virus scanner is configured. An infected upload is deleted and rejected.
-async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[Blob]) -> Result<(), Problem> {
+pub(crate) async fn scan(
+    state: &AppState,
+    identity: &Identity,
+    whose: &FileRef,
+    parts: &[Blob],
+) -> Result<(), Problem> {
     let Some(scanner) = &state.extension::<Arc<FileService>>().scanner else {
         return Ok(());
     };
@@ -410,7 +409,7 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
 }
 
 /// Detects a file's media type from its leading bytes. The type that the client declares is not trusted.
-fn media_type(first: &[u8]) -> &'static str {
+pub(crate) fn media_type(first: &[u8]) -> &'static str {
     match infer::get(first) {
         Some(known) => known.mime_type(),
         None if std::str::from_utf8(first).is_ok_and(|text| !text.contains('\0')) => "text/plain",
@@ -527,14 +526,24 @@ pub async fn link(
     PathParams(file): PathParams<FileId>,
 ) -> Reply<FileLink> {
     visible_file(&state, &identity, file).await?;
-    let key = state.signing_key(identity.tenant, link_key(identity.tenant)).await?;
+    sign_link(&state, identity.tenant, file, None).await.map(axum::Json)
+}
+
+/// Returns a download link for a file, or for the attachment `part` inside a file that is an email.
+pub(crate) async fn sign_link(
+    state: &AppState,
+    tenant: TenantId,
+    file: FileId,
+    part: Option<String>,
+) -> Result<FileLink, Problem> {
+    let key = state.signing_key(tenant, link_key(tenant)).await?;
     let exp = unix_now_s() + LINK_TTL_S;
-    let signed = LinkClaims { file, exp }.sign(identity.tenant, &key);
+    let signed = LinkClaims { file, part, exp }.sign(tenant, &key);
     let signed = signed.map_err(|_| Problem::internal())?;
-    Ok(axum::Json(FileLink {
+    Ok(FileLink {
         url: format!("/v1/files/{file}?link={signed}"),
         until_ms: exp * 1_000,
-    }))
+    })
 }
 
 /// Creates the tenant's key for signing download links, unless it already exists.
@@ -583,12 +592,12 @@ pub fn signed_url((keys, near): (&Unsealer, u64), tenant: TenantId, file: FileId
     let first = staying.clone().next();
     let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
     let exp = unix_now_s() + for_s;
-    let signed = LinkClaims { file, exp }.sign(tenant, &key).ok()?;
+    let signed = LinkClaims { file, part: None, exp }.sign(tenant, &key).ok()?;
     Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
 /// Returns the metadata of a finished file, or `unknown_file` if `identity` may not read its conversation.
-async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
+pub(crate) async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
@@ -639,7 +648,10 @@ pub async fn download(
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
             let key = state.token_key(tenant, &link_key(tenant))?;
             let said = key.and_then(|key| LinkClaims::read(signed, &key));
-            said.filter(|said| said.file == file).ok_or_else(wrong)?;
+            let claims = said.filter(|said| said.file == file).ok_or_else(wrong)?;
+            if let Some(part) = claims.part {
+                return download_part(&state, tenant, file, part).await;
+            }
             match find(&state, tenant, file).await? {
                 FileState::Whole(head) => (tenant, head),
                 FileState::Uploading(_) => return Err(unknown()),
@@ -677,27 +689,54 @@ pub async fn download(
     if range.is_some() {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
-    let place = format!("bytes {from}-{}/{}", until - 1, head.bytes);
+    let place = format!("bytes {from}-{}/{}", until.saturating_sub(1), head.bytes);
     let headers = [
-        (header::CONTENT_TYPE, head.media_type.clone()),
         (header::CONTENT_LENGTH, (until - from).to_string()),
-        (header::CONTENT_DISPOSITION, disposition(&head)),
         (header::ETAG, etag.clone()),
         (header::ACCEPT_RANGES, "bytes".to_owned()),
+    ];
+    let headers = headers.into_iter().chain(content_headers(&head.name, &head.media_type));
+    let of_range = range.map(|_| (header::CONTENT_RANGE, place));
+    for (name, value) in headers.chain(of_range) {
+        response
+            .headers_mut()
+            .extend(value.parse().ok().map(|value| (name, value)));
+    }
+    Ok(response)
+}
+
+/// Serves the attachment `part` inside a file that is an email.
+async fn download_part(state: &AppState, tenant: TenantId, file: FileId, part: String) -> Result<Response, Problem> {
+    let found = inspect(state, tenant, file, move |raw| crate::eml::attachment(raw, &part)).await?;
+    let headers = content_headers(&clean_name(&found.name), media_type(&found.content));
+    Ok((headers, found.content).into_response())
+}
+
+/// Reads a whole file and passes it to `work` on a blocking thread. It does not check access.
+pub(crate) async fn inspect<T: Send + 'static>(
+    state: &AppState,
+    tenant: TenantId,
+    file: FileId,
+    work: impl FnOnce(Vec<u8>) -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
+    let _permit = state.extension::<Arc<FileService>>().wait_for_permit().await?;
+    let content = read_content(state, tenant, file).await?;
+    let result = tokio::task::spawn_blocking(move || work(content)).await;
+    result.map_err(|_| Problem::internal())?
+}
+
+/// Returns the headers that keep untrusted content from running on this origin.
+fn content_headers(name: &str, media_type: &str) -> [(HeaderName, String); 5] {
+    [
+        (header::CONTENT_TYPE, media_type.to_owned()),
+        (header::CONTENT_DISPOSITION, disposition(name, media_type)),
         (header::CACHE_CONTROL, "private, max-age=3600, immutable".to_owned()),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
         (
             header::CONTENT_SECURITY_POLICY,
             "default-src 'none'; sandbox".to_owned(),
         ),
-    ];
-    let of_range = range.map(|_| (header::CONTENT_RANGE, place));
-    for (name, value) in headers.into_iter().chain(of_range) {
-        response
-            .headers_mut()
-            .extend(value.parse().ok().map(|value| (name, value)));
-    }
-    Ok(response)
+    ]
 }
 
 /// Parses a `Range` header into a half-open range within a file of size `bytes`.
@@ -719,13 +758,11 @@ fn range(wanted: &str, bytes: u64) -> Option<Option<(u64, u64)>> {
 
 /// Returns the `Content-Disposition` header. Types that may contain scripts are downloaded instead of being rendered on
 /// this origin.
-fn disposition(head: &FileHead) -> String {
+fn disposition(name: &str, kind: &str) -> String {
     const INLINE_MEDIA_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
-    let kind = head.media_type.as_str();
     let shown = INLINE_MEDIA_TYPES.contains(&kind) || kind.starts_with("audio/") || kind.starts_with("video/");
     let how = if shown { "inline" } else { "attachment" };
-    let name: String = head
-        .name
+    let name: String = name
         .bytes()
         .map(|byte| match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => char::from(byte).to_string(),
@@ -813,7 +850,7 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
 /// Deletes a file or cancels an upload.
 ///
 /// Supervisors can delete a file's contents. Its entry remains in the transcript. Any caller can cancel their own
-/// unfinished upload (tus 1.0 termination).
+/// unfinished upload (tus 1.0 termination), or delete a file that they staged and have not sent.
 ///
 /// # Errors
 ///
@@ -849,7 +886,9 @@ pub async fn remove(
         FileState::Uploading(_) => return Err(unknown()),
         FileState::Whole(_) => {
             let head = visible_file(&state, &identity, file).await?;
-            identity.require(Permission::DataErase)?;
+            if !head.staged || head.by != identity.principal() {
+                identity.require(Permission::DataErase)?;
+            }
             delete_file(&state, &identity, &head).await?;
         }
     }
@@ -900,14 +939,9 @@ mod tests {
     }
 
     #[test]
-    fn media_type_is_detected_and_file_name_is_sanitized() {
+    fn media_type_is_detected() {
         assert_eq!(media_type(b"\x89PNG\r\n\x1a\n0000"), "image/png");
         assert_eq!(media_type("grüezi".as_bytes()), "text/plain");
         assert_eq!(media_type(&[0, 1, 2, 255]), "application/octet-stream");
-        assert_eq!(truncate_name("../../etc/passwd\n"), "....etcpasswd");
-        assert_eq!(
-            (truncate_name(""), truncate_name(&"é".repeat(40)).len()),
-            ("file".to_owned(), 64)
-        );
     }
 }

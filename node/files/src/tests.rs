@@ -1,5 +1,6 @@
 //! Tests of this crate's routes on the in-memory backend.
 
+mod email;
 pub(crate) mod files;
 mod object_store;
 

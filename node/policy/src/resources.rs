@@ -29,6 +29,8 @@ mod disposition;
 mod flow;
 mod integration;
 mod llm_provider;
+mod mailbox_oauth;
+mod mailbox_sending;
 mod redaction_rule;
 mod retention_rule;
 mod role;
@@ -60,6 +62,8 @@ pub use flow::{
 };
 pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
 pub use llm_provider::LlmProvider;
+pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
+pub use mailbox_sending::{PlusAddressing, render_signature};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;

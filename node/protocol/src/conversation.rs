@@ -8,6 +8,7 @@ use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
+use routing::quarantine::QuarantineReason;
 use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use utoipa::ToSchema;
 use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::origin::{Verification, callback_verification, verification_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
+use crate::email::EmailEntry;
 use crate::update::UpdatedField;
 
 /// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
@@ -268,19 +270,10 @@ pub enum EntryContent {
         /// The new assignee.
         agent: AgentId,
     },
-    /// The real sender of an inbound email. Visible only to staff.
-    Sender {
-        /// The sequence number of the message.
-        of: Seq,
-        /// The address in the `From` header.
-        address: String,
-        /// Whether `address` is verified, and by what.
-        verification: Verification,
-        /// The address in the `Reply-To` header, if it differs. It is never verified.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reply_to: Option<String>,
-    },
-    /// An earlier entry was redacted. Clients must replace their copy of it. A redacted file becomes a message.
+    /// The headers and files of a message that is an email. Visible only to staff.
+    Email(Box<EmailEntry>),
+    /// An earlier entry was redacted. Clients must replace their copy of it. A redacted file becomes a message. For
+    /// an `email` entry, `replacement` is its new subject, and clients should read the entry again.
     Redacted {
         /// The sequence number of the redacted entry.
         of: Seq,
@@ -402,17 +395,7 @@ impl TranscriptEntry {
                 channel: channel.0.clone(),
             },
             EntryKind::Identified { was } => EntryContent::Identified { was: was.0.clone() },
-            EntryKind::Sender {
-                of,
-                address,
-                source,
-                reply_to,
-            } => EntryContent::Sender {
-                of: *of,
-                address: address.clone(),
-                verification: (*source).into(),
-                reply_to: reply_to.clone(),
-            },
+            EntryKind::Email { of, email } => EntryContent::Email(Box::new(EmailEntry::new(*of, (**email).clone()))),
             EntryKind::Undelivered { of, why } => EntryContent::Undelivered {
                 of: *of,
                 why: why.replacen(UNCONFIRMED, "", 1),
@@ -492,6 +475,10 @@ pub struct Conversation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub spam: Option<bool>,
+    /// The reason why the email is in quarantine. Set the status to `open` to release it. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub quarantine: Option<QuarantineReason>,
     /// The conversation that this one was merged into. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merged_into: Option<ConversationId>,
@@ -701,6 +688,7 @@ impl Conversation {
             team: view.team.clone(),
             live: staff.then_some(view.live),
             spam: staff.then_some(view.spam),
+            quarantine: view.quarantine.filter(|_| staff),
             merged_into: view.merged_into,
             merged: view.merged.clone(),
             updated_at_ms: staff.then_some(view.updated_at_ms),

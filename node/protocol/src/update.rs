@@ -19,6 +19,7 @@ pub struct ConversationUpdate {
     pub subject: Option<String>,
     /// The new status. `snoozed` requires `snoozed_until_ms`. `pending` assigns an unassigned conversation to the caller.
     /// Any status but `resolved` reopens a resolved conversation with its assignee, and undoes spam and a merge.
+    /// It also releases a quarantined email to its queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ConversationStatus>,
     /// The end of the snooze, in milliseconds since the Unix epoch, at most 366 days ahead. It implies `snoozed`.

@@ -167,8 +167,8 @@ pub const SEARCH_RESPONSE_BUDGET: Duration = Duration::from_secs(2);
 pub const CACHE_TTL: Duration = Duration::from_secs(5);
 /// The maximum number of entries in each TTL cache.
 pub const CACHE_ENTRIES_MAX: u64 = 10_000;
-/// The maximum size of an inbound email, in bytes. It fits a Base64-encoded attachment of 10 MiB and some text.
-pub const MAIL_MAX_BYTES: usize = 16 << 20;
+/// The maximum size of an inbound email, in bytes. It fits a Base64-encoded attachment of 35 MiB and some text.
+pub const MAIL_MAX_BYTES: usize = 50 << 20;
 /// The maximum number of concurrent LMTP connections, each of which may buffer a whole email. Others wait to be
 /// accepted.
 pub const MAIL_CONNECTIONS_MAX: usize = 256;

@@ -335,9 +335,31 @@ pub fn channel_received(taken: bool) {
     counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
 }
 
+/// Counts an inbound email that was put in quarantine.
+pub fn email_quarantined(reason: &'static str) {
+    counter!("kaiwa_email_quarantined_total", "reason" => reason).increment(1);
+}
+
 /// Counts an attempt to send a message through a channel: `accepted`, `rejected`, `retried` or `unknown`.
 pub fn channel_sent(outcome: &'static str) {
     counter!("kaiwa_channel_sent_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts a bounce that was matched to an outbound email.
+pub fn email_bounced() {
+    counter!("kaiwa_email_bounces_total").increment(1);
+}
+
+/// Sets whether a mailbox fails in one direction: `receiving` or `sending`.
+pub fn mailbox_failing(tenant: &str, mailbox: &str, direction: &'static str, is_failing: bool) {
+    let (tenant, mailbox) = (tenant.to_owned(), mailbox.to_owned());
+    gauge!("kaiwa_mailbox_failing", "tenant" => tenant, "mailbox" => mailbox, "direction" => direction)
+        .set(f64::from(is_failing));
+}
+
+/// Counts an attempt to refresh a mailbox's OAuth access token: `refreshed`, `revoked` or `failed`.
+pub fn mailbox_token_refresh(outcome: &'static str) {
+    counter!("kaiwa_mailbox_token_refreshes_total", "outcome" => outcome).increment(1);
 }
 
 /// Counts a command in the Raft log that a replica rejected because it could not decrypt it.

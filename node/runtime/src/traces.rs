@@ -126,7 +126,10 @@ pub fn begin() -> Option<SystemTime> {
 pub fn name_of(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::StartConversation { .. } | Command::StartOutbound(_) => "start",
-        Command::PostMessage { .. } | Command::ReceiveMessage { .. } | Command::BeginOutbound { .. } => "message",
+        Command::PostMessage { .. }
+        | Command::SendEmail(_)
+        | Command::ReceiveMessage { .. }
+        | Command::BeginOutbound { .. } => "message",
         Command::PostNote { .. } | Command::Mention { .. } => "note",
         Command::PostWhisper { .. } => "whisper",
         _ => return None,

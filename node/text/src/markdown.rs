@@ -8,31 +8,55 @@ pub const MEDIA_TYPE: &str = "text/markdown";
 const LINK_SCHEMES: [&str; 4] = ["https://", "http://", "mailto:", "tel:"];
 
 /// Parses a message. Raw HTML becomes text, every line break is kept, and images and links with other schemes than
-/// [`LINK_SCHEMES`] are reduced to their labels.
-fn parse(markdown: &str) -> impl Iterator<Item = Event<'_>> {
+/// [`LINK_SCHEMES`] are reduced to their labels. Images whose URL `keeps_image` accepts are exempt.
+fn parse(markdown: &str, keeps_image: impl Fn(&str) -> bool) -> impl Iterator<Item = Event<'_>> {
     let mut kept_links = Vec::new();
     Parser::new_ext(markdown, Options::ENABLE_STRIKETHROUGH).filter_map(move |event| match event {
         Event::Html(source) | Event::InlineHtml(source) => Some(Event::Text(source)),
         Event::Start(Tag::HtmlBlock) => Some(Event::Start(Tag::Paragraph)),
         Event::End(TagEnd::HtmlBlock) => Some(Event::End(TagEnd::Paragraph)),
         Event::SoftBreak => Some(Event::HardBreak),
-        Event::Start(Tag::Image { .. }) | Event::End(TagEnd::Image) => None,
+        Event::Start(Tag::Image { ref dest_url, .. }) => {
+            let is_kept = keeps_image(dest_url);
+            kept_links.push(is_kept);
+            is_kept.then_some(event)
+        }
         Event::Start(Tag::Link { ref dest_url, .. }) => {
             let url = dest_url.to_ascii_lowercase();
             let is_safe = LINK_SCHEMES.iter().any(|scheme| url.starts_with(scheme));
             kept_links.push(is_safe);
             is_safe.then_some(event)
         }
-        Event::End(TagEnd::Link) => kept_links.pop()?.then_some(event),
+        Event::End(TagEnd::Link | TagEnd::Image) => kept_links.pop()?.then_some(event),
         _ => Some(event),
     })
 }
 
 /// Renders a message as an HTML fragment that contains no scripts, styles or remote content.
 pub fn to_html(markdown: &str) -> String {
+    to_html_with_images(markdown, |_| false)
+}
+
+/// Like [`to_html`], but keeps the images whose URL `keeps_image` accepts.
+pub fn to_html_with_images(markdown: &str, keeps_image: impl Fn(&str) -> bool) -> String {
     let mut fragment = String::new();
-    html::push_html(&mut fragment, parse(markdown));
+    html::push_html(&mut fragment, parse(markdown, keeps_image));
     fragment
+}
+
+/// Returns the URLs of a message's images, in order.
+pub fn image_urls(markdown: &str) -> Vec<String> {
+    let urls = parse(markdown, |_| true).filter_map(|event| match event {
+        Event::Start(Tag::Image { dest_url, .. }) => Some(dest_url.to_string()),
+        _ => None,
+    });
+    urls.collect()
+}
+
+/// Escapes the punctuation in `text`, so that Markdown shows it literally.
+pub fn escape(text: &str) -> String {
+    let escaped = |c: char| c.is_ascii_punctuation().then_some('\\').into_iter().chain([c]);
+    text.chars().flat_map(escaped).collect()
 }
 
 /// Renders a message as plain text. Lists keep their markers, and a link's URL follows its label in parentheses.
@@ -44,7 +68,7 @@ pub fn to_text(markdown: &str) -> String {
         text.truncate(text.trim_end_matches('\n').len());
         text.push_str(breaks);
     };
-    for event in parse(markdown) {
+    for event in parse(markdown, |_| false) {
         match event {
             Event::Text(part) | Event::Code(part) => text.push_str(&part),
             Event::HardBreak => text.push('\n'),

@@ -3,6 +3,7 @@ import { contactRoutes } from "@/contacts/routes";
 import { getSession } from "@/data";
 import { inboxRoutes } from "@/inbox/routes";
 import { searchRoutes } from "@/search/routes";
+import { settingsRoutes } from "@/settings/routes";
 import { homePath, isAppPath } from "@/shell/destinations";
 import { lazyPage } from "@/shell/lazyPage";
 import { appRoute, rootRoute } from "@/shell/routes";
@@ -41,7 +42,15 @@ export const router = createRouter({
   routeTree: rootRoute.addChildren([
     signInRoute,
     galleryRoute,
-    appRoute.addChildren([homeRoute, ...inboxRoutes, ...searchRoutes, ...contactRoutes, accountRoute, notFoundRoute]),
+    appRoute.addChildren([
+      homeRoute,
+      ...inboxRoutes,
+      ...searchRoutes,
+      ...contactRoutes,
+      settingsRoutes,
+      accountRoute,
+      notFoundRoute,
+    ]),
   ]),
   // The default reads each value as JSON, which drops the quotes of a "phrase" and adds some to a numeric string.
   parseSearch: parseSearchWith((value) => value),

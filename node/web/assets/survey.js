@@ -12,6 +12,7 @@ const WORDS = {
     nps_ends: "0: not at all · 10: very likely",
     text: "Is there anything you would like to tell us?",
     send: "Send answers",
+    confirm: "Your rating is selected. Choose “Send answers” to submit it.",
     nothing: "Please answer at least one question.",
     thanks: "Thank you for your answers.",
     over: "This survey is over, or its link is not whole.",
@@ -25,6 +26,7 @@ const WORDS = {
     nps_ends: "0：まったく思わない · 10：強く思う",
     text: "ご意見がありましたらお聞かせください。",
     send: "回答を送信",
+    confirm: "評価を選択しました。「回答を送信」を押すと完了します。",
     nothing: "少なくとも1つの質問にご回答ください。",
     thanks: "ご回答ありがとうございました。",
     over: "このアンケートは終了したか、リンクが正しくありません。",
@@ -85,7 +87,8 @@ export async function after(talk, conversation) {
 async function byLink(page) {
   const say = spoken(WORDS, navigator.languages);
   [document.documentElement.lang, document.title] = [say.code, say.title];
-  const ask = (more) => fetch(`/v1/surveys/${encodeURIComponent(location.hash.slice(1))}`, more).catch(() => null);
+  const [token, rating] = location.hash.slice(1).split("&rating=");
+  const ask = (more) => fetch(`/v1/surveys/${encodeURIComponent(token)}`, more).catch(() => null);
   const why = (answer) => (answer?.status === 404 ? say.over : say.no_connection);
   const send = async (answers) => {
     const sent = await ask({ method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ answers }) });
@@ -95,6 +98,13 @@ async function byLink(page) {
   const survey = found?.ok && (await found.json());
   const isOpen = survey && !survey.answered;
   page.append(make("h1", {}, say.title), isOpen ? surveyForm(document, survey.questions, say.code, send) : make("p", {}, survey ? say.thanks : why(found)));
+  if (!isOpen) return;
+  // A rating link in an email preselects the answer to the first rating question.
+  const name = `q${survey.questions.findIndex(({ type }) => SCALES[type])}`;
+  const chosen = [...document.getElementsByName(name)].find(({ value }) => value === rating);
+  if (!chosen) return;
+  chosen.checked = true;
+  page.querySelector("form").prepend(make("p", {}, say.confirm));
 }
 
 const page = document.getElementById("kaiwa-survey");

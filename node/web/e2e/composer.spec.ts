@@ -133,7 +133,7 @@ test("a formatted email is sent with Ctrl+Enter, and assigns the conversation", 
     "The lid arrived cracked. Photos: https://example.org/lid\n\nOn Monday, Hana Tea wrote:\n> It has shipped.";
   const email = await workspace.email({ subject: "Broken teapot", text, replyTo: "paula.marsh@example.org" });
   const ui = conversationPane(await open(mia, email.path));
-  await expect(ui.log).toContainText(`From: ${email.from}`);
+  await expect(ui.log).toContainText(email.from);
   await expect(ui.log.getByRole("link")).toHaveText(["https://example.org/lid"]);
   await expect(ui.log.getByText("It has shipped")).toBeHidden();
   await ui.tab("Reply");

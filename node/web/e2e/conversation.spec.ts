@@ -146,11 +146,12 @@ test("continue a chat by email", async ({ workspace, mia, open }) => {
   await workspace.mailbox.receive("ann@example.org", "Here is the answer.");
 });
 
-test("start a conversation by email", async ({ workspace, mia, open }) => {
+test("start a conversation by SMS", async ({ workspace, mia, open }) => {
   const ui = conversationPane(await open(mia));
   await ui.page.getByRole("button", { name: "New conversation" }).click();
-  await ui.dialog.getByRole("textbox", { name: "Email address" }).fill("kai@example.org");
-  await ui.dialog.getByRole("textbox", { name: "Subject" }).fill("Your repair");
+  await ui.dialog.getByRole("button", { name: /Channel/ }).click();
+  await ui.option("SMS").click();
+  await ui.dialog.getByRole("textbox").first().fill("+447400123456");
   await ui.dialog.getByRole("textbox", { name: "Message" }).fill("Your kettle is ready.");
   await checkScreen(ui.page, "new-conversation");
   // The first attempt takes effect, but its response is lost.
@@ -168,8 +169,8 @@ test("start a conversation by email", async ({ workspace, mia, open }) => {
   await ui.submit("Send");
   expect((await (await retry).json()).receipt.repeated).toBe(true);
   await expect(ui.log).toContainText("Your kettle is ready.");
-  await expect(ui.pane.getByRole("heading")).toHaveText("kai@example.org");
-  await workspace.mailbox.receive("kai@example.org", "Your kettle is ready.");
+  await expect(ui.pane.getByRole("heading")).toContainText("123456");
+  await expect.poll(() => workspace.sentMessages.map(({ text }) => text)).toEqual(["Your kettle is ready."]);
 });
 
 test("redact a message, then email and download the transcript", async ({ workspace, sue, open }) => {

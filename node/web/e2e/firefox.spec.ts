@@ -4,6 +4,7 @@ import { mkdirSync } from "node:fs";
 import puppeteer, { type Browser } from "puppeteer-core";
 import { test as base, DESKTOP, expect, FIREFOX } from "./support";
 import { shopPage } from "./support/chat";
+import { frameOverflow, newsletter, REMOTE_IMAGES } from "./support/emails";
 import { reportViolations } from "./support/fixtures";
 import { click, clickButton, send, type, waitForText } from "./support/puppeteer";
 
@@ -68,4 +69,33 @@ test("in Firefox, an agent signs in and answers a chat from the widget", async (
     mkdirSync(shots, { recursive: true });
     await agent.screenshot({ path: `${shots}/firefox.png` });
   }
+});
+
+test("in Firefox, an HTML email fits, hides remote images and passes on shortcuts", async ({
+  workspace,
+  mia,
+  serve,
+  firefox,
+}) => {
+  test.slow();
+  const requests = new Set<string | undefined>();
+  const origin = await serve(({ url }) => {
+    requests.add(url);
+    return { json: {} };
+  });
+  const { path } = await workspace.email(newsletter(origin));
+  const tab = await firefox.newPage();
+  await tab.goto(`${workspace.url}${path}#token=${mia.token}`);
+  await waitForText(tab, "button", "Show images");
+  const logoWidth = () => tab.$eval("iframe", (frame) => frame.contentDocument?.images[0]?.naturalWidth);
+  await expect.poll(logoWidth).toBe(1);
+  await expect.poll(() => tab.evaluate(frameOverflow)).toBe(0);
+  expect([...requests]).toEqual([]);
+  await clickButton(tab, "Show images");
+  await expect.poll(() => [...requests].sort()).toEqual(REMOTE_IMAGES);
+
+  await tab.focus("iframe");
+  await tab.keyboard.press("n");
+  await waitForText(tab, "[role=tab][aria-selected=true]", "Note");
+  if (process.env.KAIWA_SHOTS) await tab.screenshot({ path: `${process.env.KAIWA_SHOTS}/firefox-email.png` });
 });

@@ -49,28 +49,39 @@ test("a stall is shown, and a snooze waits for the reply", async ({ workspace, m
   await expect(page.locator("[data-connection]")).toBeEmpty();
 });
 
-test("a failed upload holds back its text and the change of status", async ({ workspace, mia, open }) => {
-  const email = await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
-  const ui = conversationPane(await open(mia, email.path));
-  const upload = gate();
-  await ui.page.route("**/v1/files/*", async (route) => {
-    await upload.opened;
-    await route.fulfill({ status: 400, json: { code: "body_unreadable" } });
-  });
-  await ui.pane.locator("input[type=file]").setInputFiles(voucher);
-  await ui.send("Voucher attached.");
-  await expect(ui.pane).toContainText("Uploading");
-  await snooze(ui.page);
-  upload.open();
-  await expect(ui.page.getByText("was not changed, because a message or file")).toBeVisible();
-  await expect(ui.editor()).toHaveText("Voucher attached.");
-  expect(await mia.messages(email.id)).not.toContain("Voucher attached.");
-  expect((await mia.conversation(email.id)).status).toBe("open");
+for (const channel of ["email", "WhatsApp"]) {
+  test(`a failed upload holds back its text and the change of status on ${channel}`, async ({
+    workspace,
+    mia,
+    open,
+  }) => {
+    const text = "The lid arrived cracked.";
+    const { id, path } = await (channel === "email"
+      ? workspace.email({ subject: "Broken teapot", text })
+      : workspace.message({ from: "+447400123456", text }));
+    const ui = conversationPane(await open(mia, path));
+    const upload = gate();
+    await ui.page.route("**/v1/files/*", async (route) => {
+      await upload.opened;
+      await route.fulfill({ status: 400, json: { code: "body_unreadable" } });
+    });
+    await ui.pane.locator("input[type=file]").first().setInputFiles(voucher);
+    await ui.send("Voucher attached.");
+    await expect(ui.pane).toContainText("Uploading");
+    await snooze(ui.page);
+    upload.open();
+    await expect(ui.page.getByText("was not changed, because a message or file")).toBeVisible();
+    await expect(ui.editor()).toHaveText("Voucher attached.");
+    expect(await mia.messages(id)).not.toContain("Voucher attached.");
+    expect((await mia.conversation(id)).status).toBe("open");
 
-  await ui.page.unroute("**/v1/files/*");
-  await ui.editor().press("Control+Enter");
-  await expect(ui.log).toContainText(/voucher\.txt.*Voucher attached\./);
-});
+    await ui.page.unroute("**/v1/files/*");
+    await ui.editor().press("Control+Enter");
+    await expect(ui.log).toContainText(
+      channel === "email" ? /Voucher attached\..*voucher\.txt/ : /voucher\.txt.*Voucher attached\./,
+    );
+  });
+}
 
 test("a snooze that crosses a customer's message is undone", async ({ workspace, mia, open }) => {
   const chat = await workspace.chat("Ann Lee", "Hi");

@@ -13,6 +13,8 @@ function hasEssentials(content: EntryContent | undefined): boolean {
       return typeof content.body?.text === "string";
     case "file":
       return typeof content.author?.role === "string";
+    case "email":
+      return typeof content.from?.address === "string" && Array.isArray(content.attachments);
     case "redacted":
       return typeof content.replacement?.text === "string";
     default:

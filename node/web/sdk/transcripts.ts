@@ -32,6 +32,7 @@ function append(entries: TranscriptEntry[], entry: TranscriptEntry): TranscriptE
     // The replacement of an earlier redaction may contain the text that is removed now.
     if (content.kind === "redacted" && content.of === of) return { ...old, content: entry.content };
     if (old.seq !== of) return old;
+    if (content.kind === "email") return { ...old, content: { ...content, subject: body.text } };
     if (content.kind !== "file") return "body" in content ? { ...old, content: { ...content, body } } : old;
     const { author } = content;
     const agent = "agent" in author ? author.agent : undefined;

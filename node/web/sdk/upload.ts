@@ -9,6 +9,8 @@ const TUS = { "tus-resumable": "1.0.0" };
 export interface UploadOptions {
   /** Whether only staff can see the file. */
   private?: boolean;
+  /** Stores the file without posting it, so that an email can include it. */
+  staged?: boolean;
   /** Called with the stored fraction of the file, from 0 to 1. */
   onProgress?(fraction: number): void;
   /** Receives the path of a new upload, and is awaited before any content is sent. Store the path for `resume`. */
@@ -21,6 +23,7 @@ export interface UploadOptions {
 async function create(http: HttpClient, conversation: string, file: File, options: UploadOptions): Promise<string> {
   const { signal } = options;
   const query = new URLSearchParams({ name: file.name, ...(options.private && { private: "true" }) });
+  if (options.staged) query.set("staged", "true");
   const created = await http.fetch(`/v1/conversations/${conversation}/files?${query}`, {
     method: "POST",
     headers: { ...TUS, "upload-length": String(file.size) },

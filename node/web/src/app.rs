@@ -16,7 +16,7 @@ use crate::policy::{NodeUrls, content_security_policy};
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 8] = [
+const SECTIONS: [&str; 9] = [
     "account",
     "companies",
     "contacts",
@@ -24,6 +24,7 @@ const SECTIONS: [&str; 8] = [
     "gallery",
     "inbox",
     "search",
+    "settings",
     "sign-in",
 ];
 const DOCUMENT: &str = "index.html";

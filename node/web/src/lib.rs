@@ -18,6 +18,7 @@ use axum::Router;
 
 mod app;
 mod asset;
+mod email_frame;
 mod pages;
 mod policy;
 
@@ -26,7 +27,10 @@ mod policy;
 /// `nodes` returns the current URLs of the cluster's nodes, which the Content Security Policy allows the pages to
 /// connect to.
 pub fn router(nodes: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Router {
-    app::routes().merge(pages::public_routes()).with_state(Arc::new(nodes))
+    app::routes()
+        .merge(email_frame::routes())
+        .merge(pages::public_routes())
+        .with_state(Arc::new(nodes))
 }
 
 /// Returns a router that serves the operator's console at `/admin` on the admin listener. The page may connect only to

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, HeaderValue, header};
 
-/// The policy's template. It forbids inline scripts, framing and form submission. Pages may connect only to the
+/// The policy's template. It forbids inline scripts, being framed and form submission. Pages may connect only to the
 /// cluster's nodes, so that another server cannot feed them forged chat messages.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'<nonce>; font-src 'self'; \
                       img-src 'self' data: blob:<nodes>; media-src 'self' blob:<nodes>; manifest-src 'self'; \
-                      connect-src 'self'<sockets><nodes>; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+                      connect-src 'self'<sockets><nodes>; frame-src 'self'; base-uri 'none'; form-action 'none'; \
+                      frame-ancestors 'none'";
 
 /// Returns the current URLs of the cluster's nodes.
 pub(crate) type NodeUrls = Arc<dyn Fn() -> Vec<String> + Send + Sync>;

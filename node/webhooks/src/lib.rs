@@ -59,12 +59,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::shards::Lane;
 use engine::actors::sink::Subscription;
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use routing::command::Command;
 use routing::ids::Millis;
 use routing::keys::Keys;
-use routing::resources::Checkpoint;
+use routing::resources::{Checkpoint, CheckpointSlot};
 use runtime::clock::now_ms;
 use runtime::metrics;
 
@@ -150,6 +150,11 @@ pub trait Destination: Send + Sync {
     /// Returns whether this destination should forward the chat message if the customer leaves the chat without reading
     /// it.
     fn wants_if_customer_leaves(&self, _event: &OutboundEvent) -> bool {
+        false
+    }
+
+    /// Returns whether a change of settings resumes delivery after it has stopped, as a replay does.
+    fn resumes_when_reconfigured(&self) -> bool {
         false
     }
 
@@ -243,6 +248,9 @@ pub async fn deliver(
         let mut progress = DeliveryProgress::read(&checkpoint.content, checkpoint.begins_after);
         if std::mem::take(&mut retry_now) {
             progress.retry_now();
+            if destination.resumes_when_reconfigured() && progress.stopped.is_some() {
+                progress.requeue(None);
+            }
         }
         let mut delivery = DeliveryLoop {
             reported_missed: progress.missed,
@@ -262,11 +270,17 @@ pub async fn deliver(
     Ok(())
 }
 
+/// Returns whether the subscription's destination is unavailable and has an event that is being retried.
+pub fn is_retrying(subscription: &Subscription) -> bool {
+    let progress = checkpoint(subscription).map(|stored| DeliveryProgress::read(&stored.content, stored.begins_after));
+    progress.is_some_and(|progress| progress.down.is_some() && !progress.open.is_empty())
+}
+
 fn checkpoint(subscription: &Subscription) -> Option<Checkpoint> {
     let state = subscription.leader.state.read();
     state
         .tenant(subscription.tenant)?
-        .checkpoint(&subscription.resource)
+        .checkpoint(&subscription.resource, CheckpointSlot::Progress)
         .cloned()
 }
 
@@ -348,6 +362,10 @@ impl DeliveryLoop<'_> {
                 Some((numbers, outcome)) = sending.next() => self.record_outcome(&numbers, &outcome),
                 _ = self.subscription.changed(), if !is_stopping => {}
                 () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
+            }
+            // Attempts that finished together share the checkpoint write for their successors.
+            while let Some(Some((numbers, outcome))) = sending.next().now_or_never() {
+                self.record_outcome(&numbers, &outcome);
             }
             if checkpoint(self.subscription).is_none_or(|now| now.revision != self.revision) {
                 return Ok(());
@@ -476,6 +494,7 @@ impl DeliveryLoop<'_> {
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
         let command = Command::Checkpoint {
+            slot: CheckpointSlot::Progress,
             resource: self.subscription.resource.clone(),
             expected: self.revision,
             content: self.deliveries.checkpoint().write(),

@@ -9,13 +9,14 @@ use engine::query::{self, FeedPage};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, counters};
 use policy::lint::{FindingBody, FindingSubject};
 use policy::resources::{ChannelAccount, Resource, Webhook, id_of};
 use protocol::limits::PAGE_MAX;
+use protocol::mailbox::MailboxHealth;
 use routing::command::Command;
 use routing::ids::TenantId;
-use routing::resources::{Checkpoint, ResourceVersion};
+use routing::resources::{Checkpoint, CheckpointSlot, ResourceVersion};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -40,7 +41,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub enum WebhookState {
     /// Events are being delivered normally.
     Running,
-    /// The receiver is unavailable, and delivery is being retried.
+    /// The receiver is unavailable, and delivery is being retried. For a mailbox, receiving or sending fails.
     Failing,
     /// Delivery is paused by the resource's `paused` setting.
     Paused,
@@ -79,6 +80,15 @@ pub struct WebhookStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub warnings: Vec<FindingBody>,
+    /// The health of an email account. Omitted for other destinations, and until the account has been used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mailbox: Option<MailboxHealth>,
+}
+
+/// The part of a channel account's connection checkpoint that describes its health.
+#[derive(Default, Deserialize)]
+struct ConnectionState {
+    health: Option<MailboxHealth>,
 }
 
 /// The delivery status of a tenant's webhooks.
@@ -184,7 +194,7 @@ struct DestinationState {
 
 impl DestinationState {
     async fn of(state: &AppState, tenant: TenantId, resource: ResourceVersion) -> Result<Self, Problem> {
-        let question = query::Checkpoint(resource.resource.clone());
+        let question = query::Checkpoint(resource.resource.clone(), CheckpointSlot::Progress);
         let Some(checkpoint) = state.query(tenant, question).await? else {
             return Err(unknown(&resource.resource.name));
         };
@@ -241,7 +251,7 @@ pub async fn list(
     Ok(axum::Json(WebhookStatusList { webhooks }))
 }
 
-/// Lists a tenant's channel accounts with their outbound delivery status.
+/// Lists a tenant's channel accounts with their delivery status and the health of mailboxes.
 ///
 /// Channel accounts are configured as resources of kind `channel`.
 ///
@@ -260,6 +270,20 @@ pub async fn channels(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<ChannelStatusList> {
     let mut channels = statuses(&state, tenant, ChannelAccount::KIND).await?;
+    for status in &mut channels {
+        let account = id_of::<ChannelAccount>(&status.name);
+        let stored =
+            counters::read_slot::<ConnectionState>(&*state.backend, tenant, &account, CheckpointSlot::Connection);
+        status.mailbox = stored.await?.0.health;
+        // A paused account still receives.
+        if let Some(health) = &status.mailbox
+            && let Some(failure) = health.receiving.as_ref().or(health.sending.as_ref())
+            && status.state != WebhookState::Stopped
+        {
+            status.state = WebhookState::Failing;
+            status.answer = Some(failure.reason.clone());
+        }
+    }
     let (policy, agents) = routing_config(&state, tenant).await?;
     for finding in channel_findings(&state, tenant, &policy, &agents).await? {
         let is_about =
@@ -316,6 +340,7 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
             // A paused or stopped destination counts expired events only when it resumes.
             dropped: progress.missed + first.saturating_sub(progress.read + 1),
             warnings: Vec::new(),
+            mailbox: None,
         });
     }
     Ok(webhooks)
@@ -459,6 +484,7 @@ pub async fn redeliver<T: Resource>(
         // Events from before the resource was created were never meant for it.
         progress.requeue(after.map(|after| after.max(checkpoint.begins_after)));
         let command = Command::Checkpoint {
+            slot: CheckpointSlot::Progress,
             resource: id_of::<T>(name),
             expected: checkpoint.revision,
             content: progress.write(),

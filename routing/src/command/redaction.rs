@@ -44,4 +44,11 @@ pub enum RedactedKind {
     Note(Principal),
     /// A whisper by this agent.
     Whisper(AgentId),
+    /// The headers of an email. The redaction's `body` is not used.
+    Email {
+        /// The sequence number of the entry that holds the email's text.
+        of: Seq,
+        /// The remaining headers and files.
+        email: Box<crate::email::Email>,
+    },
 }

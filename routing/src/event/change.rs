@@ -50,6 +50,8 @@ pub enum ConversationChange {
     MergedInto(Option<ConversationId>),
     /// The end of the snooze, in Unix milliseconds.
     SnoozedUntil(Option<Millis>),
+    /// The reason why the conversation is in quarantine.
+    Quarantine(Option<crate::quarantine::QuarantineReason>),
 }
 
 impl ConversationChange {
@@ -66,6 +68,7 @@ impl ConversationChange {
             | Self::Assignee(_)
             | Self::Team(_)
             | Self::Spam(_)
+            | Self::Quarantine(_)
             | Self::MergedInto(_)
             | Self::SnoozedUntil(_)
             | Self::Other => false,
@@ -126,6 +129,9 @@ impl ConversationChange {
         }
         if before.is_some_and(|before| before.spam) != after.spam {
             changes.push(Self::Spam(after.spam));
+        }
+        if before.and_then(|before| before.quarantine) != after.quarantine {
+            changes.push(Self::Quarantine(after.quarantine));
         }
         if before.and_then(|before| before.merged_into) != after.merged_into {
             changes.push(Self::MergedInto(after.merged_into));

@@ -70,6 +70,8 @@ impl Tenant {
         for (id, after) in changes.agents {
             self.commit_agent(id, after, &mut view_events);
         }
+        self.commit_emails(changes.emails, changes.at_ms);
+        self.commit_reply_counts(changes.reply_counts, changes.at_ms);
         self.stored.arrivals = changes.arrivals;
         self.stored.last_number = changes.last_number;
         replace(&mut self.stored.imports, changes.imports);
@@ -95,10 +97,10 @@ impl Tenant {
                 None => _ = self.stored.resources.remove(&id),
             }
         }
-        if let Some((id, checkpoint)) = changes.checkpoint
+        if let Some((id, slot, checkpoint)) = changes.checkpoint
             && let Some(row) = self.stored.resources.get_mut(&id)
         {
-            row.checkpoint = checkpoint;
+            row.checkpoints[slot as usize] = checkpoint;
         }
         for id in changes.deleted_files {
             let deleted = Arc::make_mut(&mut self.stored.deleted_files);

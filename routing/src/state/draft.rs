@@ -10,6 +10,7 @@ use super::platform::erasure::KeyChange;
 use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
+use super::rows::email_tables::{KnownEmail, ReplyCount};
 use super::rows::queue::Queue;
 use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
 use crate::archive::{ArchiveObject, ObjectId};
@@ -20,7 +21,7 @@ use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
 use crate::known_bugs;
 use crate::rejection::Rejection;
-use crate::resources::{Checkpoint, ResourceId};
+use crate::resources::{Checkpoint, CheckpointSlot, ResourceId};
 use crate::settings::{PolicyVersion, RoutingSettings, Rules};
 
 /// The log index and the timestamp of a command.
@@ -63,7 +64,7 @@ pub(crate) struct Changes {
     pub(super) routing: Option<Arc<RoutingSettings>>,
     pub(super) calendars: BTreeMap<CalendarId, Option<Arc<CalendarRow>>>,
     pub(super) resources: BTreeMap<ResourceId, Option<Arc<Resource>>>,
-    pub(super) checkpoint: Option<(ResourceId, Checkpoint)>,
+    pub(super) checkpoint: Option<(ResourceId, CheckpointSlot, Checkpoint)>,
     /// Changes to uploads in progress. `None` means that the upload has finished or was removed.
     pub(super) uploads: Vec<(FileId, Option<Upload>)>,
     /// The new total size of the tenant's files in bytes, if it changed.
@@ -76,6 +77,8 @@ pub(crate) struct Changes {
     /// The objects that enter and leave the catalog of the archive.
     pub(super) archive: Option<(Vec<ArchiveObject>, Vec<ObjectId>)>,
     pub(super) keys: Vec<KeyChange>,
+    pub(super) emails: Vec<(u64, KnownEmail)>,
+    pub(super) reply_counts: BTreeMap<u64, ReplyCount>,
     pub(super) residency: Option<super::conversation::eviction::Residency>,
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,

@@ -121,6 +121,18 @@ fn without_node_fields(mut said: Command) -> Command {
             change.customer.0.clear();
             change.attributes.clear();
         }
+        Command::SendEmail(request) => {
+            (request.author, request.staged) = (Author::System, Vec::new());
+            let email = std::mem::take(&mut request.email);
+            request.email = crate::email::Email {
+                to: email.to,
+                cc: email.cc,
+                bcc: email.bcc,
+                attachments: email.attachments,
+                side: email.side,
+                ..Default::default()
+            };
+        }
         Command::StartOutbound(start) => {
             (start.conversation, start.classification) = (ConversationId(0), Classification::default());
             start.attributes.retain(|name, _| is_from_caller(name));

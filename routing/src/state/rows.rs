@@ -2,6 +2,7 @@
 
 pub(super) mod agent;
 pub(super) mod conversation;
+pub(super) mod email_tables;
 pub(super) mod index;
 pub(super) mod interned;
 pub(super) mod invariants;

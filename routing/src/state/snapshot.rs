@@ -83,6 +83,8 @@ struct TenantHeader {
     archive: u64,
     conversations: u64,
     tombstones: u64,
+    emails: u64,
+    reply_counts: u64,
     agents: u64,
     streams: u64,
     windows: u64,
@@ -146,6 +148,8 @@ impl CapturedState {
                 archive: stored.archive.len() as u64,
                 conversations: stored.conversations.len() as u64,
                 tombstones: stored.tombstones.rows().len() as u64,
+                emails: stored.emails.len() as u64,
+                reply_counts: stored.reply_counts.len() as u64,
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
                 windows: stored.windows.len() as u64,
@@ -180,6 +184,8 @@ impl CapturedState {
             out.windows(&stored.windows)?;
             out.rows(&stored.conversations)?;
             out.rows(stored.tombstones.rows())?;
+            out.rows(&stored.emails)?;
+            out.rows(&stored.reply_counts)?;
             out.rows(&stored.report.rows)?;
             out.rows(&stored.report.meters)?;
         }
@@ -513,6 +519,8 @@ impl FrameReader<'_> {
             windows: self.rows_by(header.windows, Self::window)?,
             conversations: self.rows(header.conversations)?,
             tombstones: Tombstones::of(self.rows(header.tombstones)?),
+            emails: self.rows(header.emails)?,
+            reply_counts: self.rows(header.reply_counts)?,
             report: Report {
                 due_ms: header.report.due_ms,
                 waited_ms: header.report.waited_ms,

@@ -12,7 +12,7 @@ use routing::files::Blob;
 use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::*;
 use routing::keys::RuleNumber;
-use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 use routing::turn::{BotActions, BotOutcome, Turn};
 
@@ -224,6 +224,7 @@ fn platform() -> impl Strategy<Value = Command> {
     let bytes = || prop_oneof![Just(0u64), Just(3), Just(65_536), Just(65_540), Just(u64::MAX)];
     prop_oneof![
         ("[ab]", "[cde]", 0u64..3, "[a-z]{0,4}").prop_map(|(kind, name, expected, content)| Command::Checkpoint {
+            slot: CheckpointSlot::Progress,
             resource: ResourceId { kind, name },
             expected,
             content: content.into(),
@@ -242,7 +243,21 @@ fn platform() -> impl Strategy<Value = Command> {
             by: by(),
             name: "a.png".to_owned(),
             bytes,
-            private: false,
+            role: routing::files::FileRole::Message,
+        }),
+        (file(), conversation(), 0usize..3, 0usize..3).prop_map(move |(file, conversation, bytes, role)| {
+            use routing::files::{FileRole, SmallFile};
+            let attachment = FileRole::EmailAttachment(routing::command::Author::Customer);
+            Command::StoreFile(Box::new(SmallFile {
+                file,
+                conversation,
+                by: by(),
+                name: "a.png".to_owned(),
+                role: [attachment, FileRole::EmailContent, FileRole::Staged][role].clone(),
+                media_type: "image/png".to_owned(),
+                sha256: [0; 32],
+                content: Blob(vec![7; bytes].into()),
+            }))
         }),
         (file(), bytes(), bytes()).prop_map(|(file, offset, bytes)| Command::AppendFile {
             file,
@@ -346,28 +361,36 @@ fn platform() -> impl Strategy<Value = Command> {
         (agent(), 0u64..40).prop_map(|(agent, until)| Command::MarkMentionsSeen { agent, until }),
         conversation().prop_map(|conversation| Command::RequestHuman { conversation }),
         turn(),
-        (conversation(), customer(), 0u64..6, any::<bool>(), body()).prop_map(
-            |(conversation, customer, provider, goes_on, body)| Command::ReceiveMessage {
-                from: ChannelAddress {
-                    account: "line".into(),
-                    address: customer.0.as_str().into()
-                },
-                claim: None,
-                provider,
-                thread: goes_on.then_some(conversation),
-                continues_recent: goes_on,
-                is_opt_out: goes_on,
-                conversation,
-                channel: Channel("chat".to_owned()),
-                customer,
-                attributes: Default::default(),
-                classification: Classification {
-                    queues: vec![QueueId(1)],
-                    ..Default::default()
-                },
-                body,
-            }
-        ),
+        (
+            conversation(),
+            customer(),
+            0u64..6,
+            any::<bool>(),
+            body(),
+            proptest::option::of(sender_claim())
+        )
+            .prop_map(
+                |(conversation, customer, provider, goes_on, body, claim)| Command::ReceiveMessage {
+                    from: ChannelAddress {
+                        account: "line".into(),
+                        address: customer.0.as_str().into()
+                    },
+                    claim,
+                    provider,
+                    thread: goes_on.then_some(conversation),
+                    continues_recent: goes_on,
+                    is_opt_out: goes_on,
+                    conversation,
+                    channel: Channel("chat".to_owned()),
+                    customer,
+                    attributes: Default::default(),
+                    classification: Classification {
+                        queues: vec![QueueId(1)],
+                        ..Default::default()
+                    },
+                    body,
+                }
+            ),
         (conversation(), customer(), body(), 0u64..3).prop_map(|(conversation, customer, body, minutes)| {
             Command::BeginOutbound {
                 to: ChannelAddress {
@@ -395,6 +418,31 @@ fn platform() -> impl Strategy<Value = Command> {
                 contact: joins.then_some((reach, customer)),
             }
         }),
+        (conversation(), body(), any::<bool>(), 0u64..4).prop_map(|(conversation, body, starts_side, of)| {
+            let email = routing::email::Email {
+                account: "line".to_owned(),
+                to: vec![Default::default()],
+                composition: Some(Default::default()),
+                ..Default::default()
+            };
+            let author = Author::Supervisor(Principal::Admin("root".to_owned()));
+            match of {
+                0 | 1 => Command::SendEmail(Box::new(SendEmail {
+                    conversation,
+                    author,
+                    body,
+                    email,
+                    starts_side,
+                    staged: Vec::new(),
+                })),
+                _ => Command::RecordEmail(Box::new(RecordEmail {
+                    conversation,
+                    of,
+                    email,
+                    includes: Vec::new(),
+                })),
+            }
+        }),
         (conversation(), customer()).prop_map(|(conversation, customer)| {
             Command::ChangeChannel(Box::new(routing::channels::ChannelChange {
                 conversation,
@@ -409,12 +457,19 @@ fn platform() -> impl Strategy<Value = Command> {
             }))
         }),
         feature_command(),
-        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, delivery)| Command::UpdateDelivery {
+        (conversation(), 0u64..9, 0usize..6).prop_map(|(conversation, seq, delivery)| Command::UpdateDelivery {
             sent: SentMessage::Entry { conversation, seq },
             status: [
                 DeliveryStatus::Accepted(Some(seq)),
                 DeliveryStatus::Delivered,
                 DeliveryStatus::Read,
+                DeliveryStatus::Bounced(Box::new(routing::channels::Bounce {
+                    id: seq,
+                    recipients: Vec::new(),
+                    reason: String::new(),
+                    is_side: false,
+                    reopens: true,
+                })),
                 DeliveryStatus::Failed(String::new()),
                 DeliveryStatus::Missed(String::new())
             ][delivery]
@@ -525,4 +580,20 @@ pub(super) fn rightly(view: &ConversationView, owner: AgentId, act: u8) -> Comma
             },
         },
     }
+}
+
+fn sender_claim() -> impl Strategy<Value = Box<routing::email::SenderClaim>> {
+    (0u8..3, 0u8..3, 0u8..6).prop_map(|(id, parent, kind)| {
+        Box::new(routing::email::SenderClaim {
+            email: routing::email::Email {
+                message_id: Some(id.to_string()),
+                references: vec![parent.to_string()],
+                side: (kind == 0).then_some(1),
+                automatic: (kind == 1).then(|| routing::channels::AUTO_REPLY.to_owned()),
+                ..Default::default()
+            },
+            quarantine: (kind == 2).then_some(routing::quarantine::QuarantineReason::Spam),
+            ..Default::default()
+        })
+    })
 }

@@ -1,12 +1,15 @@
 //! Parses the script commands for channel messages, contacts and bot turns.
 
-use routing::channels::{ACCOUNT_KIND, ChannelAddress, DeliveryStatus, SentMessage};
+use routing::channels::{ACCOUNT_KIND, Bounce, ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::{Command, Principal, Value};
 use routing::contacts::ContactUpdate;
+use routing::email::{Email, Mailbox, SenderClaim};
 use routing::ids::{Channel, CustomerId};
+use routing::quarantine::QuarantineReason;
 use routing::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::Classification;
 use routing::turn::{BotActions, BotOutcome, Turn};
+use routing::verification::VerificationSource;
 
 use super::parse::{Arguments, Fallible, Names, attributes, body, parts, principal};
 
@@ -24,7 +27,7 @@ pub(super) fn receive(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<C
             account: account.into(),
             address: customer.into(),
         },
-        claim: None,
+        claim: email(args)?,
         provider: args.number("id", 0)?,
         thread: args.key("thread").map(|name| names.conversation(name)),
         continues_recent: args.flag("goes_on"),
@@ -40,6 +43,32 @@ pub(super) fn receive(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<C
         },
         body: body(args.next("text")?),
     })
+}
+
+/// Parses what makes an inbound message an email: `message_id=a [references=b,c] [cc=bob] [side=3] [away] [spam]`.
+fn email(args: &mut Arguments<'_>) -> Fallible<Option<Box<SenderClaim>>> {
+    let Some(message_id) = args.key("message_id") else {
+        return Ok(None);
+    };
+    let mailbox = |address: &str| Mailbox {
+        name: None,
+        address: address.to_owned(),
+    };
+    let email = Email {
+        message_id: Some(message_id.to_owned()),
+        references: parts(args.key("references")).map(str::to_owned).collect(),
+        cc: parts(args.key("cc")).map(mailbox).collect(),
+        side: args.key("side").map(str::parse).transpose()?,
+        automatic: args.flag("away").then(|| routing::channels::AUTO_REPLY.to_owned()),
+        source: VerificationSource::FromHeader,
+        ..Email::default()
+    };
+    let quarantine = args.flag("spam").then_some(QuarantineReason::Spam);
+    Ok(Some(Box::new(SenderClaim {
+        email,
+        quarantine,
+        ..SenderClaim::default()
+    })))
 }
 
 /// Parses `accounts chat email`, which creates these channel accounts.
@@ -125,6 +154,13 @@ pub(super) fn delivery_status(names: &mut Names, args: &mut Arguments<'_>) -> Fa
         "taken" => DeliveryStatus::Accepted(args.key("as").map(str::parse).transpose()?),
         "delivered" => DeliveryStatus::Delivered,
         "read" => DeliveryStatus::Read,
+        "bounced" => DeliveryStatus::Bounced(Box::new(Bounce {
+            id: args.number("id", 0)?,
+            recipients: parts(args.key("for")).map(str::to_owned).collect(),
+            reason: "no such user".to_owned(),
+            is_side: false,
+            reopens: true,
+        })),
         "missed" => DeliveryStatus::Missed("driver: away".to_owned()),
         why => DeliveryStatus::Failed(why.to_owned()),
     };
@@ -151,7 +187,7 @@ pub(super) fn customer(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<
             channel: Channel(channel),
             address,
             theirs: so,
-            source: routing::verification::VerificationSource::Staff,
+            source: VerificationSource::Staff,
         },
         _ => ContactUpdate::Merge {
             other: CustomerId(other.unwrap_or_default().to_owned()),

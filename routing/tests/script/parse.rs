@@ -9,7 +9,7 @@ use routing::command::{Command, Reader};
 use routing::files::{Blob, StoredFile};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, QueueId, SkillName};
 use routing::keys::RuleNumber;
-use routing::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 
 use super::{customers, participants, settings, triage};
@@ -449,7 +449,7 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
             by: Principal::Admin("root".to_owned()),
             name: "a.png".to_owned(),
             bytes,
-            private: false,
+            role: routing::files::FileRole::Message,
         },
         ("part", _) => Command::AppendFile {
             file,
@@ -517,6 +517,7 @@ pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -
         "checkpoint" => {
             let (kind, name) = pair(args.next("resource")?, "kind@name")?;
             Command::Checkpoint {
+                slot: CheckpointSlot::Progress,
                 resource: ResourceId {
                     kind: kind.to_owned(),
                     name: name.to_owned(),
@@ -605,14 +606,35 @@ fn conversation_command(names: &mut Names, name: &str, args: &mut Arguments<'_>)
         return start(names, args).map(Some);
     }
     let known = [
-        "say", "note", "read", "set", "pause", "resume", "close", "reopen", "left", "returned", "override", "transfer",
-        "pull", "assign", "accept", "decline", "finish", "extend", "offer",
+        "say",
+        "note",
+        "read",
+        "set",
+        "pause",
+        "resume",
+        "close",
+        "reopen",
+        "left",
+        "returned",
+        "override",
+        "transfer",
+        "pull",
+        "assign",
+        "accept",
+        "decline",
+        "finish",
+        "extend",
+        "offer",
+        "send_email",
+        "record_email",
     ];
     if !known.contains(&name) {
         return Ok(None);
     }
     let conversation = names.conversation(args.next("conversation")?);
     Ok(Some(match name {
+        "send_email" => super::send_email::send(names, conversation, args)?,
+        "record_email" => super::send_email::record(conversation, args)?,
         "say" => {
             let author = author(names, args)?;
             Command::PostMessage {

@@ -274,9 +274,7 @@ impl Names {
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
             EntryKind::ChannelChanged { channel } => format!("continues on {}", channel.0),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
-            EntryKind::Sender {
-                of, address, source, ..
-            } => format!("#{of} is from {address} ({source:?})"),
+            EntryKind::Email { of, email } => format!("#{of} is from {} ({:?})", email.from.address, email.source),
             EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
             EntryKind::ExternalParticipant { name, joined: true } => format!("external {name} takes part"),
             EntryKind::ExternalParticipant { name, joined: false } => format!("external {name} no longer takes part"),

@@ -68,6 +68,7 @@ pub(super) fn inbox_row(names: &Names, view: &ConversationView) -> String {
         view.outcome.map(|outcome| format!(" outcome={outcome:?}")),
         view.merged_into.map(|target| format!(" into={}", names.c(target))),
         (!view.merged.is_empty()).then(|| format!(" merged={}", view.merged.len())),
+        view.quarantine.map(|reason| format!(" quarantine={}", reason.as_str())),
         view.spam.then(|| " spam".to_owned()),
         view.awaiting_reply.then(|| " unanswered".to_owned()),
     ];

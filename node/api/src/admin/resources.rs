@@ -10,6 +10,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams, RawJsonBody, if_mat
 use engine::query::{self, is_full};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
+use engine::service::resource_checks;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
 use policy::schema_reader::{NoNames, ValidationError, json_tree};
@@ -26,7 +27,6 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::resource_checks;
 use crate::access::{PERMISSION_EXTENSION, resource_requirement};
 use crate::policy_versions::author_name;
 

@@ -94,6 +94,20 @@ fn client_frames(schemas: &mut Value) -> Value {
     index
 }
 
+/// Gives the `email` entry, which wraps a struct, the same flat schema as the other kinds of entries.
+fn flatten_entry_variants(schemas: &mut Value) {
+    let mut variants = elements(&schemas["EntryContent"]["oneOf"]).to_vec();
+    for variant in variants.iter_mut().filter(|variant| variant["allOf"].is_array()) {
+        let mut object = json!({"type": "object"});
+        merge(&mut object, variant, schemas);
+        *variant = object;
+    }
+    schemas["EntryContent"]["oneOf"] = variants.into();
+    if let Some(schemas) = schemas.as_object_mut() {
+        schemas.remove("EmailEntry");
+    }
+}
+
 /// Adds the schemas of each event type and its data, and returns the document's `webhooks`.
 fn events(schemas: &mut Value) -> Map<String, Value> {
     let envelope = schema_of::<FeedEvent>(schemas);
@@ -101,6 +115,7 @@ fn events(schemas: &mut Value) -> Map<String, Value> {
         schema_of::<EventPayload>(schemas),
         schema_of::<TranscriptEntry>(schemas),
     );
+    flatten_entry_variants(schemas);
     let mut types = std::collections::BTreeMap::new();
     for content in elements(&schemas["EntryContent"]["oneOf"]) {
         let kind = tag(content, "kind");

@@ -1,221 +1,161 @@
-//! Inbound email processing, shared by [`crate::email::lmtp`] and [`crate::email::imap`].
+//! Inbound email processing, shared by LMTP and IMAP.
+//!
+//! Every email is stored, put in [quarantine](routing::quarantine), applied as a delivery report, or refused.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-use std::sync::Arc;
+mod read;
+mod reports;
+mod storage;
 
-use engine::AppState;
-use engine::executor::list_resources;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
 use engine::service::blocklist::Sender;
-use policy::resources::{ChannelAccount, EmailService, Resource};
-use routing::channels::{DeliveryStatus, SentMessage};
-use routing::ids::TenantId;
-use routing::verification::VerificationSource;
-use runtime::cache::TtlCache;
+use engine::{AppState, query};
+use routing::quarantine::QuarantineReason;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use super::authentication::is_authenticated;
-use super::{ParsedEmail, copied, read, redact_files, references, split_plus_address};
-use crate::message::InboundMessage;
-use crate::{is_permanent_error, receive, record_delivery_status};
-
-/// An email mailbox, together with the tenant and channel account that own it.
-#[derive(Clone, Debug)]
-pub(crate) struct TenantMailbox {
-    pub tenant: TenantId,
-    /// The name of the channel account resource.
-    pub account: String,
-    pub channel: String,
-    pub settings: EmailService,
-}
-
-pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
-
-#[derive(Clone)]
-struct Mailboxes {
-    /// The mailboxes that receive email over LMTP.
-    delivered: MailboxesByAddress,
-    /// The IMAP mailboxes with their addresses. These need not be unique, because each has its own credentials.
-    polled: Arc<Vec<(String, TenantMailbox)>>,
-}
-
-/// A cache of all tenants' mailboxes.
-#[derive(Default)]
-pub struct MailboxCache(TtlCache<(), Mailboxes>);
-
-impl MailboxCache {
-    /// Returns all LMTP mailboxes by address, or `None` if the cluster is unavailable. The result is cached for up
-    /// to [`runtime::limits::CACHE_TTL`].
-    pub(crate) async fn all(&self, state: &AppState) -> Option<MailboxesByAddress> {
-        Some(self.0.get_or_load((), Self::load(state)).await.ok()?.delivered)
-    }
-
-    /// Returns all IMAP mailboxes with their addresses, or none if the cluster is unavailable.
-    pub(crate) async fn polled(&self, state: &AppState) -> Arc<Vec<(String, TenantMailbox)>> {
-        let boxes = self.0.get_or_load((), Self::load(state)).await;
-        boxes.map(|boxes| boxes.polled).unwrap_or_default()
-    }
-
-    /// Like [`Self::all`], but reloads the cache if it does not contain `address`. Otherwise, email to a newly created
-    /// mailbox would bounce.
-    pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<MailboxesByAddress> {
-        let cached = self.all(state).await?;
-        if cached.contains_key(address) {
-            return Some(cached);
-        }
-        // A load that is already in flight may have started before the mailbox was saved, so this one is not shared.
-        let boxes = Self::load(state).await.ok()?;
-        self.0.insert((), boxes.clone()).await;
-        Some(boxes.delivered)
-    }
-
-    async fn load(state: &AppState) -> Result<Mailboxes, Problem> {
-        let (mut boxes, mut polled) = (HashMap::new(), Vec::new());
-        let mut tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
-        tenants.sort_unstable();
-        for tenant in tenants {
-            for resource in list_resources(&*state.backend, tenant, ChannelAccount::KIND).await? {
-                let said = resource
-                    .body
-                    .as_deref()
-                    .and_then(|said| serde_json::from_str::<ChannelAccount>(said).ok());
-                if let Some((said, mail)) = said.and_then(|said| Some((said.channel, said.email?))) {
-                    let address = mail.address.to_lowercase();
-                    let one = TenantMailbox {
-                        tenant,
-                        account: resource.resource.name,
-                        channel: said,
-                        settings: mail,
-                    };
-                    if one.settings.imap.is_some() {
-                        polled.push((address, one));
-                        continue;
-                    }
-                    // The API refuses another tenant's address, so tenants conflict only if they saved it concurrently.
-                    match boxes.entry(address) {
-                        Entry::Vacant(free) => _ = free.insert(one),
-                        Entry::Occupied(taken) => tracing::warn!(
-                            address = taken.key(), tenant = %taken.get().tenant, other = %tenant,
-                            "two channel accounts have the same email address; only the first one receives its email"
-                        ),
-                    }
-                }
-            }
-        }
-        Ok(Mailboxes {
-            delivered: Arc::new(boxes),
-            polled: Arc::new(polled),
-        })
-    }
-}
+use self::read::{Delivery, Incoming};
+use super::mailboxes::TenantMailbox;
+use super::test_email;
+use crate::{commit, is_permanent_error};
 
 /// The result of ingesting an email.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum IngestResult {
-    /// The email was committed, or needed no action.
+    /// The email was committed with all its files, now or by an earlier delivery.
     Accepted,
     /// The email was permanently rejected for the given reason.
     Rejected(String),
     /// Processing failed temporarily for the given reason, and the email must be redelivered.
     Retry(String),
-    /// The attachments cannot be stored at the moment, and the email must be redelivered.
+    /// The files cannot be stored at the moment, and the email must be redelivered.
     NoStorage,
     /// The sender is on the tenant's block list.
     Blocked,
 }
 
-/// Applies the tenant's redaction rules to the files of an email.
-async fn redacted(
+/// Parses a raw email and commits it. `recipient` and `sender` are the envelope's addresses.
+pub(crate) async fn ingest(
     state: &AppState,
-    tenant: TenantId,
+    mailbox: &TenantMailbox,
+    (recipient, sender): (&str, &str),
     raw: &[u8],
-    mut message: InboundMessage,
-) -> Result<InboundMessage, Problem> {
-    let rules = engine::redaction::load_rules(&*state.backend, tenant).await?;
-    if rules.is_empty() {
-        return Ok(message);
-    }
-    let raw = raw.to_vec();
-    // An email can hold megabytes of text.
+) -> IngestResult {
+    let attempt = async {
+        if test_email::intercept(state, mailbox, raw).await? {
+            return Ok(());
+        }
+        let delivery = Delivery {
+            recipient: recipient.to_lowercase(),
+            sender: Some(sender.to_lowercase()),
+            ..Delivery::new(state, mailbox).await?
+        };
+        let incoming = parse(state, delivery, raw, None).await?;
+        if let Some(report) = &incoming.report
+            && reports::apply(state, mailbox, report, &incoming).await?
+        {
+            return Ok(());
+        }
+        // `commit` checks only the `From` address.
+        for channel_address in [Some(sender), incoming.message.requester()] {
+            let sender = Sender {
+                channel_address,
+                ..Sender::default()
+            };
+            state.check_sender(mailbox.tenant, sender).await?;
+        }
+        store(state, mailbox, incoming).await
+    };
+    let result = Box::pin(attempt).await;
+    metrics::channel_received(result.is_ok());
+    outcome(mailbox, result)
+}
+
+/// Lists an email in the quarantine that cannot be imported and remains in the IMAP mailbox. `headers` is its header
+/// section, and `detail` completes the sentence "This email was not imported:".
+pub(crate) async fn quarantine_unimported(
+    state: &AppState,
+    mailbox: &TenantMailbox,
+    headers: &[u8],
+    reason: QuarantineReason,
+    detail: &str,
+) -> IngestResult {
+    let attempt = async {
+        let delivery = Delivery::new(state, mailbox).await?;
+        let mut incoming = parse(state, delivery, headers, Some(reason)).await?;
+        let address = &mailbox.settings.address;
+        incoming.message.text =
+            format!("This email was not imported: {detail}. It is flagged in the mailbox {address}.");
+        store(state, mailbox, incoming).await
+    };
+    outcome(mailbox, Box::pin(attempt).await)
+}
+
+/// Reads an email on a blocking thread. If it is `unimported`, reads only its headers.
+async fn parse(
+    state: &AppState,
+    delivery: Delivery,
+    raw: &[u8],
+    unimported: Option<QuarantineReason>,
+) -> Result<Incoming, Problem> {
+    let rules = engine::redaction::load_rules(&*state.backend, delivery.mailbox.tenant).await?;
+    let raw = Bytes::copy_from_slice(raw);
     let task = tokio::task::spawn_blocking(move || {
-        redact_files(&rules, &raw, &mut message);
-        message
+        let whole = match unimported {
+            None => catch_unwind(AssertUnwindSafe(|| delivery.read(&raw, &rules))).ok(),
+            Some(_) => None,
+        };
+        let reason = unimported.unwrap_or(QuarantineReason::Unparseable);
+        whole
+            .and_then(Result::ok)
+            .unwrap_or_else(|| delivery.read_headers(&raw, &rules, reason))
     });
     task.await.map_err(|_| Problem::internal())
 }
 
-/// Parses a raw email and commits it as a message or a bounce. `address` and `sender` are the envelope's recipient and
-/// sender.
-pub(crate) async fn ingest(
-    state: &AppState,
-    to: &TenantMailbox,
-    (address, sender): (&str, &str),
-    mail: &[u8],
-) -> IngestResult {
-    let TenantMailbox {
-        tenant,
-        account,
-        channel,
-        ..
-    } = to;
-    let (mailbox, thread) = split_plus_address(address);
-    let said = match read(mail, sender, (&mailbox, thread)) {
-        Some(ParsedEmail::Message(mut came)) => {
-            let server = to.settings.authserv_id.as_deref();
-            if server.is_some_and(|server| is_authenticated(mail, server, &came.from)) {
-                came.source = VerificationSource::EmailAuthentication;
-            }
-            // `receive` checks only the `From` address.
-            let taken = async {
-                for address in [Some(sender), came.reply_to.as_deref()] {
-                    let sender = Sender {
-                        channel_address: address,
-                        ..Sender::default()
-                    };
-                    state.check_sender(*tenant, sender).await?;
-                }
-                let mut message = redacted(state, *tenant, mail, *came).await?;
-                if message.thread.is_none() {
-                    let references = references(mail);
-                    let found = copied::thread(state, (*tenant, channel), (mail, &message.from), &references).await?;
-                    message.thread = found;
-                }
-                receive(state, *tenant, (account, channel), message).await
-            };
-            taken.await.map(drop)
-        }
-        Some(ParsedEmail::Bounce(conversation, seq, why)) => {
-            let sent = SentMessage::Entry { conversation, seq };
-            record_delivery_status(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
-        }
-        Some(ParsedEmail::Ignored) => {
-            tracing::info!(%tenant, account, "ignored an email that is from the mailbox itself or is a status report without a failure");
-            Ok(())
-        }
-        None => {
-            tracing::info!(%tenant, account, "rejected an email that cannot be parsed or is a bounce of an unknown message");
-            return IngestResult::Rejected(
-                "the email cannot be parsed, or is a bounce notification for an unknown message".to_owned(),
-            );
+async fn store(state: &AppState, mailbox: &TenantMailbox, mut incoming: Incoming) -> Result<(), Problem> {
+    let (tenant, message) = (mailbox.tenant, &mut incoming.message);
+    let committed = loop {
+        match commit(state, tenant, &mailbox.account, &mailbox.channel, message).await {
+            // The email names a side conversation that does not exist.
+            Err(problem) if problem.code == "unknown_conversation" && message.thread.is_some() => message.thread = None,
+            result => break result?,
         }
     };
-    metrics::channel_received(said.is_ok());
-    match said {
-        Ok(()) => IngestResult::Accepted,
-        Err(problem) if problem.code == "blocked" => IngestResult::Blocked,
-        Err(problem) if matches!(problem.code, "file_store_unavailable" | "disk_full") => {
-            tracing::warn!(%tenant, account, why = problem.detail, "no storage for an inbound email; it will be redelivered");
+    let receipt = &committed.receipt;
+    // Without a sequence number, this is a copy of an email that another mailbox stores.
+    let Some((conversation, seq)) = receipt.conversation.zip(receipt.seq) else {
+        return Ok(());
+    };
+    if seq == 1 && !receipt.repeated {
+        let view = state.query(tenant, query::Conversation(conversation)).await?;
+        if let Some(reason) = view.and_then(|view| view.quarantine).map(QuarantineReason::as_str) {
+            metrics::email_quarantined(reason);
+            tracing::info!(%tenant, account = mailbox.account, %conversation, reason, "quarantined an inbound email");
+        }
+    }
+    storage::store_files(state, &committed.identity, conversation, seq, incoming.files).await
+}
+
+fn outcome(mailbox: &TenantMailbox, result: Result<(), Problem>) -> IngestResult {
+    let Err(problem) = result else {
+        return IngestResult::Accepted;
+    };
+    let (tenant, account, reason) = (mailbox.tenant, &mailbox.account, problem.detail.to_string());
+    match problem.code {
+        "blocked" => IngestResult::Blocked,
+        "file_store_unavailable" | "disk_full" => {
+            tracing::warn!(%tenant, account, reason, "no storage for an inbound email; it will be redelivered");
             IngestResult::NoStorage
         }
-        Err(problem) => {
-            let why = problem.detail.to_string();
-            // Redelivery would fail in the same way.
-            if is_permanent_error(&problem) {
-                tracing::warn!(%tenant, account, why, "rejected an inbound email");
-                return IngestResult::Rejected(why);
-            }
-            tracing::warn!(%tenant, account, why, "failed to store an inbound email; it will be redelivered");
-            IngestResult::Retry(why)
+        _ if is_permanent_error(&problem) => {
+            tracing::warn!(%tenant, account, reason, "rejected an inbound email");
+            IngestResult::Rejected(reason)
+        }
+        _ => {
+            tracing::warn!(%tenant, account, reason, "failed to store an inbound email; it will be redelivered");
+            IngestResult::Retry(reason)
         }
     }
 }

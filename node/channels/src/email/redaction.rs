@@ -1,15 +1,14 @@
 //! Rewrites a raw email so that none of its headers or text parts contains what a redaction rule matches.
 //!
-//! The new email has the same structure, with its text in UTF-8. Text outside any MIME part is dropped, and a part that
-//! cannot be decoded is replaced with a notice.
+//! The new email has the same structure, with its redacted text in UTF-8. Text outside any MIME part is dropped, and a
+//! part that cannot be decoded is replaced with a notice.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use mail_parser::{ContentType, HeaderName, Message, MessageParser, MessagePart, MimeHeaders, PartType};
+use mail::mime::{ParameterizedValue, Part};
+use mail::{Message, ParseError};
 use policy::resources::Redactor;
 use sha2::{Digest, Sha256};
-
-use super::headers::decode_encoded_words;
 
 /// The header that tells readers that the stored email differs from the one that was sent.
 const NOTICE_HEADER: &str = "X-Kaiwa-Redacted: yes\r\n";
@@ -19,8 +18,110 @@ const DEPTH_MAX: usize = 32;
 /// The number of bytes that fill one line of Base64.
 const BASE64_LINE_BYTES: usize = 57;
 
+/// Redacts the body and attachments of `message`, which was parsed from `raw`. Returns what to store instead of `raw`,
+/// or `None` if nothing matches.
+pub(super) fn apply(rules: &Redactor, raw: &[u8], message: &mut Message) -> Result<Option<Vec<u8>>, ParseError> {
+    if rules.is_empty() {
+        return Ok(None);
+    }
+    let rewritten = redact(rules, raw);
+    if let Some(rewritten) = &rewritten {
+        let Message {
+            text,
+            html,
+            attachments,
+            ..
+        } = mail::parse(rewritten)?;
+        (message.text, message.html, message.attachments) = (text, html, attachments);
+    }
+    // Parsing unpacks TNEF and S/MIME, and joins flowed lines. What only appears then cannot be edited in the original.
+    if redact_parsed(rules, message) {
+        return Ok(Some(withhold_body(rules, message)));
+    }
+    Ok(rewritten)
+}
+
+/// Returns an email that has the redacted headers of `message`, and a notice as its body.
+pub(super) fn withhold_body(rules: &Redactor, message: &Message) -> Vec<u8> {
+    let mut output = NOTICE_HEADER.to_owned();
+    for field in message
+        .fields
+        .iter()
+        .filter(|field| !field.name.to_ascii_lowercase().starts_with("content-"))
+    {
+        let mut line = format!("{}: {}", field.name, field.value);
+        rules.redact(&mut line);
+        output.extend([one_line(&line).as_str(), "\r\n"]);
+    }
+    format!("{output}\r\n{WITHHELD}").into()
+}
+
+/// Redacts the decoded body and any unpacked attachments. Returns whether anything matched.
+fn redact_parsed(rules: &Redactor, message: &mut Message) -> bool {
+    let mut is_changed = false;
+    if let Some(html) = message
+        .html
+        .as_deref()
+        .and_then(|html| edited(rules, html, "text/html"))
+    {
+        let html = mail::html::sanitize(&html);
+        (message.text, message.html, is_changed) = (mail::html::to_text(&html), Some(html), true);
+    }
+    if let Some(text) = edited(rules, &message.text, "text/plain") {
+        (message.text, is_changed) = (text, true);
+    }
+    for file in message.attachments.iter_mut().filter(|_| message.has_opaque_parts) {
+        let content = match file.media_type.as_str() {
+            "message/rfc822" if hides_match(rules, &file.content) => {
+                Some(format!("{NOTICE_HEADER}\r\n{WITHHELD}").into())
+            }
+            "message/rfc822" => redact(rules, &file.content),
+            media_type => text_of(&file.content, media_type)
+                .and_then(|text| edited(rules, &text, media_type))
+                .map(String::into_bytes),
+        };
+        is_changed |= content.is_some() || edited(rules, &file.name, "text/plain").is_some();
+        if let Some(content) = content {
+            file.content = content;
+        }
+    }
+    is_changed
+}
+
+/// Returns whether an attached email has a part that cannot be rewritten, and may contain a match.
+fn hides_match(rules: &Redactor, raw: &[u8]) -> bool {
+    let Ok(mut message) = mail::parse(raw) else { return true };
+    // Stopping at further emails bounds the recursion.
+    message.has_opaque_parts
+        && (message
+            .attachments
+            .iter()
+            .any(|file| file.media_type == "message/rfc822")
+            || redact_parsed(rules, &mut message))
+}
+
+/// Returns the redacted form of a text, or `None` if nothing matches.
+fn edited(rules: &Redactor, original: &str, media_type: &str) -> Option<String> {
+    let mut text = original.to_owned();
+    match media_type {
+        "text/html" => rules.redact_html(&mut text),
+        _ => rules.redact(&mut text),
+    }
+    (text != original).then_some(text)
+}
+
+/// Decodes a file if it is text. Many text files, such as JSON or logs, are not labeled as such. Editing a PDF would
+/// corrupt it.
+fn text_of(content: &[u8], media_type: &str) -> Option<String> {
+    if media_type.starts_with("text/") {
+        return Some(mail::decode_text(content, None));
+    }
+    let text = std::str::from_utf8(content).ok()?;
+    (!text.contains('\0') && !text.starts_with("%PDF")).then(|| text.to_owned())
+}
+
 /// Returns the redacted form of a raw email, or `None` if there is nothing to redact.
-pub(super) fn redact(rules: &Redactor, raw: &[u8]) -> Option<Vec<u8>> {
+fn redact(rules: &Redactor, raw: &[u8]) -> Option<Vec<u8>> {
     let mut writer = Writer {
         rules,
         // A sender cannot put the email's own hash into it. Redelivery produces the same bytes.
@@ -28,10 +129,7 @@ pub(super) fn redact(rules: &Redactor, raw: &[u8]) -> Option<Vec<u8>> {
         output: NOTICE_HEADER.into(),
         is_changed: false,
     };
-    match MessageParser::default().parse(raw) {
-        Some(message) => writer.part(&message, 0, 0),
-        None => writer.withhold(),
-    }
+    writer.email(raw, 0);
     if !writer.is_changed {
         // This finds text that the parser skips, such as a preamble or a malformed header.
         writer.text(&String::from_utf8_lossy(raw));
@@ -68,130 +166,113 @@ impl Writer<'_> {
         self.write(WITHHELD);
     }
 
-    fn part(&mut self, message: &Message<'_>, id: u32, depth: usize) {
-        let Some(part) = message.part(id).filter(|_| depth < DEPTH_MAX) else {
+    fn email(&mut self, raw: &[u8], depth: usize) {
+        match Part::parse(raw) {
+            Ok(part) => self.part(&part, depth),
+            Err(_) => self.withhold(),
+        }
+    }
+
+    fn part(&mut self, part: &Part<'_>, depth: usize) {
+        self.headers(part);
+        let media_type = part.content_type.value.as_str();
+        if depth >= DEPTH_MAX {
             return self.withhold();
-        };
-        self.headers(message, part);
-        let declared = part.content_type();
-        let media_type = declared.map(|given| format!("{}/{}", given.ctype(), given.subtype().unwrap_or_default()));
-        let media_type = media_type.unwrap_or_default().to_ascii_lowercase();
+        }
+        if !part.children.is_empty() {
+            let boundary = format!("{depth:02}{}", self.boundary);
+            self.parameterized("Content-Type", &part.content_type, Some(("boundary", &boundary)));
+            for child in &part.children {
+                self.write(&format!("\r\n--{boundary}\r\n"));
+                self.part(child, depth + 1);
+            }
+            return self.write(&format!("\r\n--{boundary}--\r\n"));
+        }
+        let content = part.content();
         let encoding = part
-            .content_transfer_encoding()
-            .unwrap_or_default()
+            .header("content-transfer-encoding")
+            .as_deref()
+            .unwrap_or("8bit")
             .to_ascii_lowercase();
-        let is_encoded = ["base64", "quoted-printable", "uue"]
-            .iter()
-            .any(|name| encoding.contains(name));
-        let is_decoded = part.encoding != mail_parser::Encoding::None;
-        let is_broken_container =
-            media_type.starts_with("multipart/") || (part.is_binary() && part.is_encoding_problem);
-        match &part.body {
-            PartType::Multipart(children) => {
-                let boundary = format!("{depth:02}{}", self.boundary);
-                let media_type = if media_type.starts_with("multipart/") {
-                    media_type.as_str()
-                } else {
-                    "multipart/mixed"
-                };
-                self.parameterized(
-                    "Content-Type",
-                    media_type,
-                    declared,
-                    &format!("; boundary=\"{boundary}\""),
-                );
-                for child in children {
-                    self.write(&format!("\r\n--{boundary}\r\n"));
-                    self.part(message, *child, depth + 1);
-                }
-                self.write(&format!("\r\n--{boundary}--\r\n"));
-            }
-            PartType::Message(nested) => {
-                self.parameterized("Content-Type", "message/rfc822", declared, "");
-                self.write("\r\n");
-                self.part(nested, 0, depth + 1);
-            }
-            _ if (is_encoded && !is_decoded) || is_broken_container => self.withhold(),
-            PartType::Text(text) | PartType::Html(text) => {
-                let media_type = if media_type.starts_with("text/") {
-                    media_type.as_str()
-                } else {
-                    "text/plain"
-                };
-                let text = match media_type {
-                    "text/html" => self.redacted(text, Redactor::redact_html),
-                    _ => self.text(text),
-                };
-                self.parameterized("Content-Type", media_type, declared, "; charset=utf-8");
-                self.write("Content-Transfer-Encoding: 8bit\r\n\r\n");
-                self.write(&text);
-            }
-            PartType::Binary(bytes) | PartType::InlineBinary(bytes) => {
-                // Many text files, such as JSON or logs, are not labeled as text. Editing a PDF would corrupt it.
-                let text = std::str::from_utf8(bytes).ok();
-                let text = text.filter(|text| !text.contains('\0') && !text.starts_with("%PDF"));
-                let text = text.map(|text| self.text(text));
-                let media_type = if declared.is_some() {
-                    media_type.as_str()
-                } else {
-                    "application/octet-stream"
-                };
-                self.parameterized("Content-Type", media_type, declared, "");
-                self.write("Content-Transfer-Encoding: base64\r\n\r\n");
-                for line in text
-                    .as_deref()
-                    .map_or(&bytes[..], str::as_bytes)
-                    .chunks(BASE64_LINE_BYTES)
-                {
-                    self.write(&STANDARD.encode(line));
-                    self.write("\r\n");
-                }
-            }
+        let is_email = matches!(media_type, "message/rfc822" | "message/global");
+        let is_undecoded = encoding.contains("uue")
+            && !part.body.trim_ascii().is_empty()
+            && (content.is_empty() || *content == *part.body);
+        if is_undecoded || (is_email && hides_match(self.rules, &content)) {
+            return self.withhold();
+        }
+        if is_email {
+            self.parameterized("Content-Type", &part.content_type, None);
+            self.write("\r\n");
+            return self.email(&content, depth + 1);
+        }
+        let text = match media_type.starts_with("text/") {
+            true => Some(part.text()),
+            false => text_of(&content, media_type),
+        };
+        if let Some(text) = text.and_then(|text| edited(self.rules, &text, media_type)) {
+            self.is_changed = true;
+            self.parameterized("Content-Type", &part.content_type, Some(("charset", "utf-8")));
+            self.write("Content-Transfer-Encoding: 8bit\r\n\r\n");
+            return self.write(&text);
+        }
+        // A part without a match keeps its bytes and its character set.
+        self.parameterized("Content-Type", &part.content_type, None);
+        if media_type.starts_with("text/") {
+            let encoding = self.redacted(&encoding, Redactor::redact_cards);
+            self.write(&format!("Content-Transfer-Encoding: {}\r\n\r\n", one_line(&encoding)));
+            return self.output.extend_from_slice(part.body);
+        }
+        self.write("Content-Transfer-Encoding: base64\r\n\r\n");
+        for line in content.chunks(BASE64_LINE_BYTES) {
+            self.write(&STANDARD.encode(line));
+            self.write("\r\n");
         }
     }
 
     /// Writes a part's headers, except for those that describe the encoding of its body.
-    fn headers(&mut self, message: &Message<'_>, part: &MessagePart<'_>) {
-        for header in &part.headers {
-            match header.name {
-                HeaderName::ContentType | HeaderName::ContentTransferEncoding => {}
-                HeaderName::ContentDisposition => {
-                    if let Some(given) = header.value.as_content_type() {
-                        self.parameterized("Content-Disposition", given.ctype(), Some(given), "");
-                    }
-                }
-                _ => {
-                    let range = header.offset_start as usize..header.offset_end as usize;
-                    let raw = message.raw_message.get(range).unwrap_or_default().trim_ascii();
-                    let unfolded = Vec::from_iter(raw.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')));
-                    let decoded = decode_encoded_words(&unfolded);
-                    let (name, value) = (self.text(header.name()), self.text(&decoded));
-                    self.write(&format!("{}: ", one_line(&name)));
-                    if value == decoded {
-                        self.output.extend_from_slice(raw);
-                    } else {
-                        self.write(&one_line(&value));
-                    }
-                    self.write("\r\n");
-                }
+    fn headers(&mut self, part: &Part<'_>) {
+        for field in &part.fields {
+            let is_rewritten = ["content-type", "content-transfer-encoding", "content-disposition"]
+                .iter()
+                .any(|name| field.name.eq_ignore_ascii_case(name));
+            if is_rewritten {
+                continue;
             }
+            let decoded = mail::decode_header(field.value);
+            let (name, value) = (self.text(field.name), self.text(&decoded));
+            self.write(&format!("{}: ", one_line(&name)));
+            if value == decoded {
+                self.output.extend_from_slice(field.value.trim_ascii());
+            } else {
+                self.write(&one_line(&value));
+            }
+            self.write("\r\n");
+        }
+        if !part.disposition.value.is_empty() || !part.disposition.parameters.is_empty() {
+            self.parameterized("Content-Disposition", &part.disposition, None);
         }
     }
 
-    /// Writes a header with the parameters of `original`, such as a file name, followed by `extra`.
-    fn parameterized(&mut self, name: &str, value: &str, original: Option<&ContentType<'_>>, extra: &str) {
-        let mut line = format!("{name}: {}", self.redacted(value, Redactor::redact_cards));
-        for parameter in original.and_then(|original| original.attributes()).unwrap_or_default() {
-            if !["boundary", "charset"]
-                .iter()
-                .any(|own| parameter.name.eq_ignore_ascii_case(own))
-            {
-                let name = self.redacted(&parameter.name, Redactor::redact_cards);
-                let value = self.text(&parameter.value).replace(['"', '\\'], "_");
-                line.push_str(&format!("; {name}=\"{value}\""));
+    /// Writes a header with its parameters, such as a file name. `replaced` is the name and new value of one of them.
+    fn parameterized(&mut self, name: &str, header: &ParameterizedValue, replaced: Option<(&str, &str)>) {
+        let mut line = format!("{name}: {}", self.redacted(&header.value, Redactor::redact_cards));
+        for (name, value) in &header.parameters {
+            if replaced.is_none_or(|(replaced, _)| replaced != name) {
+                let redact = if name == "charset" {
+                    Redactor::redact_cards
+                } else {
+                    Redactor::redact
+                };
+                let value = self.redacted(value, redact).replace(['"', '\\'], "_");
+                line.push_str(&format!(
+                    "; {}=\"{value}\"",
+                    self.redacted(name, Redactor::redact_cards)
+                ));
             }
         }
-        self.write(&format!("{}{extra}\r\n", one_line(&line)));
+        line.extend(replaced.map(|(name, value)| format!("; {name}=\"{value}\"")));
+        self.write(&format!("{}\r\n", one_line(&line)));
     }
 }
 
@@ -249,26 +330,40 @@ mod tests {
             output.starts_with(NOTICE_HEADER) && !output.contains("4111"),
             "{output}"
         );
-        let email = MessageParser::default().parse(output.as_bytes()).unwrap();
+        let parts = Part::parse(output.as_bytes()).unwrap().children;
         let masked = "**** **** **** 1111";
-        assert_eq!(email.parts[1].text_contents(), Some("番号****－****－****－１１１１"));
-        assert_eq!(email.parts[2].text_contents(), Some("<b>****</b>&nbsp;**** **** 1111"));
-        for nested in &email.parts[3..5] {
-            let nested = nested.message().unwrap();
-            assert_eq!(
-                (nested.subject(), nested.parts[0].text_contents()),
-                (Some(masked), Some(masked))
-            );
+        assert_eq!(parts[0].text(), "番号****－****－****－１１１１");
+        assert_eq!(parts[1].text(), "<b>****</b>&nbsp;**** **** 1111");
+        for nested in &parts[2..4] {
+            let nested = mail::parse(&nested.content()).unwrap();
+            assert_eq!((nested.subject.as_str(), nested.text.trim()), (masked, masked));
         }
-        assert_eq!(email.parts[5].attachment_name(), Some("**** **** **** 1111.json"));
-        assert_eq!(email.parts[5].contents(), masked.as_bytes());
-        assert_eq!(email.parts[6].contents(), image);
+        assert_eq!(parts[4].content_type.get("name"), Some("**** **** **** 1111.json"));
+        assert_eq!(parts[4].text(), masked);
+        assert_eq!(*parts[5].content(), image[..]);
+    }
+
+    #[test]
+    fn a_match_that_only_parsing_reveals_withholds_the_original() {
+        let csv = SHIFT_JIS.encode("品名,数量").0;
+        let raw = multipart(&[
+            "Content-Type: text/plain; format=flowed; delsp=yes\r\n\r\nSEC \r\nRET".to_owned(),
+            encoded("text/csv; name=SECRET.csv", &csv),
+        ]);
+        let rule: RedactionRule = serde_json::from_str(r#"{"pattern": "SECRET"}"#).unwrap();
+        let mut message = mail::parse(raw.as_bytes()).unwrap();
+        let original = apply(&Redactor::from_iter([rule]), raw.as_bytes(), &mut message)
+            .unwrap()
+            .unwrap();
+        assert!(original.ends_with(WITHHELD.as_bytes()) && !message.text.contains("SEC"));
+        assert_eq!(message.attachments[0].content, *csv);
     }
 
     #[test]
     fn text_outside_the_parts_is_dropped() {
         let output = redacted(&(multipart(&["\r\nHello".to_owned()]) + CARD)).unwrap();
-        assert!(output.contains("Hello") && !output.contains(CARD), "{output}");
+        assert!(!output.contains(CARD), "{output}");
+        assert_eq!(mail::parse(output.as_bytes()).unwrap().text.trim(), "Hello");
     }
 
     #[test]

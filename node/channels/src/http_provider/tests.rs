@@ -23,6 +23,7 @@ fn account(name: &str) -> Account {
     assert_eq!(policy::resources::Resource::validation_error(&said), None, "{name}");
     let secrets = said.secrets().map(|name| (name.to_owned(), name.to_owned())).collect();
     Account {
+        store: None,
         secret_hosts: Default::default(),
         name: name.to_owned(),
         settings: said,

@@ -2,8 +2,11 @@
 
 use serde_json::{Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
-use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
+use crate::email::inbound::{IngestResult, ingest};
+use crate::email::mailboxes::{MailboxCache, TenantMailbox};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
@@ -44,11 +47,11 @@ fn mailbox() -> Value {
 #[tokio::test]
 async fn new_mailbox_bypasses_stale_cache() {
     let (rig, boxes) = (crate::tests::rig().await, MailboxCache::default());
-    assert!(boxes.all(&rig.state).await.unwrap().is_empty());
+    assert!(boxes.find(&rig.state, "support@shop.example").await.unwrap().is_none());
     let account = json!({"channel": "email", "email": mailbox()});
     put(&rig, "resources/channel/mailbox", account).await;
-    let known = boxes.including(&rig.state, "support@shop.example").await.unwrap();
-    assert!(known.contains_key("support@shop.example"));
+    let known = boxes.find(&rig.state, "support@shop.example").await.unwrap();
+    assert!(known.is_some());
 }
 
 /// Delivers one SMS and one email from `sender`, and checks that each starts a waiting conversation.
@@ -201,23 +204,40 @@ async fn email_from_a_blocked_domain_is_refused() {
     assert_eq!(waiting(&rig).await, 0);
 }
 
+/// Acts as a virus scanner that refuses files with the word `INFECTED`.
+async fn scan_for_marker(listener: TcpListener) {
+    while let Ok((mut stream, _)) = listener.accept().await {
+        let mut request = Vec::new();
+        while request.len() < 16 || !request.ends_with(&[0; 4]) {
+            request.push(stream.read_u8().await.unwrap());
+        }
+        let verdict = match String::from_utf8_lossy(&request).contains("INFECTED") {
+            true => "stream: Test FOUND\0",
+            false => "stream: OK\0",
+        };
+        stream.write_all(verdict.as_bytes()).await.unwrap();
+    }
+}
+
 #[tokio::test]
 async fn attachments_are_never_dropped_silently() {
     use routing::command::{Command, Principal};
     use routing::ids::{CustomerId, FileId};
-    use routing::limits::{FILE_MAX_BYTES, UPLOADS_PER_UPLOADER_MAX};
+    use routing::limits::UPLOADS_PER_UPLOADER_MAX;
 
-    let (rig, from) = (with_accounts().await, "ken@home.example");
-    let oversized = "x".repeat(FILE_MAX_BYTES as usize + 1);
-    assert!(matches!(
-        deliver(&rig, from, 1, &oversized).await,
-        IngestResult::Accepted
-    ));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut settings = runtime::config::settings::blank().files;
+    settings.clamd = Some(listener.local_addr().unwrap().to_string());
+    tokio::spawn(scan_for_marker(listener));
+    let (rig, from) = (crate::tests::rig_with_files(&settings).await, "ken@home.example");
+    for _ in 0..2 {
+        assert_eq!(deliver(&rig, from, 1, "INFECTED").await, IngestResult::Accepted);
+    }
     let page = rig.get("/v1/conversations", &supervisor()).await.ok();
     let field = |name: &str| page["conversations"][0][name].as_str().unwrap().to_owned();
     let entries = format!("/v1/conversations/{}/entries", field("conversation"));
     let entries = rig.get(&entries, &supervisor()).await.ok().to_string();
-    assert!(entries.contains("bill.pdf was not accepted"), "{entries}");
+    assert_eq!(entries.matches("bill.pdf was not accepted").count(), 1, "{entries}");
 
     for number in 1..=UPLOADS_PER_UPLOADER_MAX {
         let begin = Command::BeginFile {
@@ -226,7 +246,7 @@ async fn attachments_are_never_dropped_silently() {
             by: Principal::Customer(CustomerId(field("customer"))),
             name: "file".to_owned(),
             bytes: 1,
-            private: false,
+            role: routing::files::FileRole::Message,
         };
         rig.run(OWN_TENANT, begin);
     }
@@ -234,6 +254,23 @@ async fn attachments_are_never_dropped_silently() {
         deliver(&rig, from, 2, "a bill").await,
         IngestResult::NoStorage
     ));
+
+    // The redelivery stores the missing files without repeating the message.
+    rig.run(OWN_TENANT, Command::RemoveFile { file: FileId(1) });
+    assert_eq!(deliver(&rig, from, 2, "a bill").await, IngestResult::Accepted);
+    assert_eq!(waiting(&rig).await, 2);
+    let page = rig.get("/v1/conversations?number=2", &supervisor()).await.ok();
+    let id = page["conversations"][0]["conversation"].as_str().unwrap();
+    let page = rig
+        .get(&format!("/v1/conversations/{id}/entries"), &supervisor())
+        .await
+        .ok();
+    let entries = page["entries"].as_array().unwrap();
+    assert_eq!(entries.len(), 4);
+    assert_eq!(
+        entries[1]["content"]["attachments"][0]["file"],
+        entries[2]["content"]["file"]
+    );
 }
 
 #[tokio::test]
@@ -269,7 +306,14 @@ async fn redaction_covers_the_original_email_and_its_attachments() {
     for file in entries.filter_map(|entry| entry["content"]["file"].as_str()) {
         copies.push(rig.get(&format!("/v1/files/{file}"), &supervisor()).await.text);
     }
-    assert_eq!(copies.len(), 3);
+    let mut entries = page["entries"].as_array().unwrap().iter();
+    let content = entries.find_map(|entry| entry["content"]["content"].as_str()).unwrap();
+    copies.push(
+        rig.get(&format!("/v1/files/{content}/email-content"), &supervisor())
+            .await
+            .text,
+    );
+    assert_eq!(copies.len(), 4);
     for copy in copies {
         assert!(
             copy.contains("**** **** **** 1111") && !copy.contains("4111 1111"),

@@ -5,7 +5,8 @@ use routing::quotas::StateQuotas;
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
-use crate::email::inbound::{IngestResult, TenantMailbox, ingest};
+use crate::email::inbound::{IngestResult, ingest};
+use crate::email::mailboxes::TenantMailbox;
 
 const MAILBOX: &str = "support@shop.example";
 const HANA: &str = "hana@example.org";
@@ -125,9 +126,9 @@ async fn reply_to_does_not_prove_identity() {
         let other = deliver(&rig, "ken@example.org", &headers, None, "Use my new address.").await;
         assert_ne!(other["customer"], hers["customer"]);
         let shown = entries(&rig, id(&other), &supervisor()).await;
-        let sender = last_of_kind(&shown, "sender");
+        let sender = last_of_kind(&shown, "email");
         assert_eq!(
-            (&sender["address"], &sender["reply_to"]),
+            (&sender["from"]["address"], &sender["reply_to"][0]["address"]),
             (&json!("ken@example.org"), &json!(HANA))
         );
         assert_eq!(sender["verification"]["verified"], !authentication.is_empty());

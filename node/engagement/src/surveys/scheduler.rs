@@ -21,9 +21,11 @@ use engine::query::{self, is_full};
 use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use protocol::access::Identity;
+use protocol::frames::Text;
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
+use routing::resources::CheckpointSlot;
 use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -33,7 +35,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::token::SurveyToken;
 use crate::campaigns::{CampaignRecipient, send_to_recipient};
-use crate::integrations;
+use crate::{emails, integrations};
 
 /// The maximum delay before a failed survey invitation is retried. It does not apply while waiting for the campaign's
 /// sending hours.
@@ -74,7 +76,13 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
     let Some(sender) = InvitationSender::load(state, tenant, &name).await?.map(Arc::new) else {
         return Ok(());
     };
-    let Some(checkpoint) = state.query(tenant, query::Checkpoint(id_of::<Survey>(&name))).await? else {
+    let Some(checkpoint) = state
+        .query(
+            tenant,
+            query::Checkpoint(id_of::<Survey>(&name), CheckpointSlot::Progress),
+        )
+        .await?
+    else {
         return Ok(());
     };
     let mut revision = checkpoint.revision;
@@ -97,6 +105,7 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
             read = item.number;
             if end.is_some() || read >= noted + CHECKPOINT_INTERVAL_ITEMS {
                 let command = Command::Checkpoint {
+                    slot: CheckpointSlot::Progress,
                     resource: id_of::<Survey>(&name),
                     expected: revision,
                     content: read.to_string().into(),
@@ -213,6 +222,13 @@ fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTree
     values
 }
 
+/// The recipient of a survey invitation.
+struct Invitee {
+    to: CampaignRecipient,
+    /// The customer's language code if the invitation is an email. It is empty if the language is unknown.
+    email_language: Option<String>,
+}
+
 struct InvitationSender {
     campaign: Campaign,
     since_ms: Millis,
@@ -257,11 +273,7 @@ impl InvitationSender {
 
     /// Returns the invitation's recipient, or `None` if the conversation is not eligible or the customer cannot be
     /// reached.
-    async fn recipient(
-        &self,
-        conversation: ConversationId,
-        ended_at_ms: u64,
-    ) -> Result<Option<CampaignRecipient>, Problem> {
+    async fn recipient(&self, conversation: ConversationId, ended_at_ms: u64) -> Result<Option<Invitee>, Problem> {
         let (state, tenant) = (&self.state, self.tenant);
         let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
@@ -307,21 +319,28 @@ impl InvitationSender {
             return Ok(None);
         }
         values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
-        Ok(Some(CampaignRecipient {
+        let to = CampaignRecipient {
             address: address.to_owned(),
             values,
             time_zone: None,
-        }))
+        };
+        let email_language = is_email.then(|| emails::preference(&view, &customer, "language").to_owned());
+        Ok(Some(Invitee { to, email_language }))
     }
 
     /// Sends a survey invitation, or skips it if it is permanently rejected, for example for lack of consent. Returns
     /// an error if a retry may succeed.
-    async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
+    async fn send(&self, Invitee { to, email_language }: Invitee, number: u64) -> Result<(), Problem> {
         let identity = Identity::operator(self.tenant, Survey::KIND);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
         let campaign = (self.later.campaign.clone(), self.campaign.clone());
-        let sent = send_to_recipient(&self.state, &identity, campaign, key, to).await;
+        let link = to.values.get("link").cloned().unwrap_or_default();
+        let format = |text: &str| match &email_language {
+            Some(language) => emails::survey_invitation(text, &link, &self.survey.questions, language),
+            None => Text::plain(text),
+        };
+        let sent = send_to_recipient(&self.state, &identity, campaign, key, to, format).await;
         let Err(problem) = sent else { return Ok(()) };
         let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_misconfigured");
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {

@@ -211,6 +211,8 @@ async fn transcript_is_emailed_without_internal_notes() {
     let path = format!("/v1/conversations/{id}");
     let note = json!({"body": {"text": "between us"}});
     rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
+    let reply = json!({"body": {"text": "It ships today."}});
+    rig.post(&format!("{path}/messages"), &agent("aiko"), reply).await.ok();
     let transcript = format!("{path}/transcript");
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
     assert_eq!(sent.problem(), (422, "no_mailbox"));
@@ -230,5 +232,8 @@ async fn transcript_is_emailed_without_internal_notes() {
         .await
         .ok();
     let text = entries["entries"][0]["content"]["body"]["text"].as_str().unwrap();
-    assert!(text.contains("ann") && !text.contains("between us"), "{text}");
+    assert!(
+        text.contains("with The shop") && text.contains("It ships today.") && !text.contains("between us"),
+        "{text}"
+    );
 }

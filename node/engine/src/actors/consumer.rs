@@ -49,12 +49,15 @@ pub struct Consumer {
     subscribed: Mutex<BTreeSet<TenantId>>,
     /// A per-resource lock that keeps a restarted subscription from running until its predecessor has finished any
     /// delivery in progress.
-    exclusive: KeyedMutex<(TenantId, ResourceId)>,
+    exclusive: KeyedMutex<(TenantId, SubscriptionKey)>,
 }
+
+/// The index of a sink and the resource that it serves. Several sinks can serve the same resource.
+type SubscriptionKey = (usize, ResourceId);
 
 /// The subscriptions of one tenant.
 struct TenantSubscriptions {
-    running: HashMap<ResourceId, Running>,
+    running: HashMap<SubscriptionKey, Running>,
     changes: broadcast::Sender<Changes>,
 }
 
@@ -193,8 +196,9 @@ impl Consumer {
             changes: broadcast::Sender::new(CHANGES_MAX),
         });
         let mut previous = std::mem::take(&mut subscriptions.running);
-        for (sink, resource, versions) in wanted {
-            let running = match previous.remove(&resource) {
+        for (key, versions) in wanted {
+            let (sink_index, resource) = &key;
+            let running = match previous.remove(&key) {
                 Some(running) if running.versions == versions => running,
                 outdated => {
                     let stop = CancellationToken::new();
@@ -206,14 +210,14 @@ impl Consumer {
                             supervisor: self.supervisor.clone(),
                             term_ended: self.leader.ended.clone(),
                             tenant,
-                            kind: sink.kind(),
+                            kind: self.sinks[*sink_index].kind(),
                             destination: Arc::new(resource.clone()),
                         },
                         reconfigured: outdated.is_some(),
                         changes: subscriptions.changes.subscribe(),
                         stop: stop.clone(),
                     };
-                    let supervised = self.clone().supervise(sink, subscription);
+                    let supervised = self.clone().supervise(*sink_index, subscription);
                     let term_ended = self.leader.ended.clone();
                     tokio::spawn(async move {
                         // One more poll after the term would record its canceled effects as never started.
@@ -229,32 +233,33 @@ impl Consumer {
                     }
                 }
             };
-            subscriptions.running.insert(resource, running);
+            subscriptions.running.insert(key, running);
         }
     }
 
     /// Returns each of the tenant's resources that configures a sink, such as a webhook. Each comes with that sink and
     /// with the current versions of the resource and its dependencies.
-    fn resources(&self, tenant: TenantId) -> Vec<(Arc<dyn Sink>, ResourceId, Vec<u64>)> {
+    fn resources(&self, tenant: TenantId) -> Vec<(SubscriptionKey, Vec<u64>)> {
         let state = self.leader.state.read();
         let mut found = Vec::new();
         let Some(tenant) = state.tenant(tenant) else {
             return found;
         };
-        for sink in self.sinks.iter() {
+        for (sink_index, sink) in self.sinks.iter().enumerate() {
             for (resource, version) in tenant.resources(sink.kind(), "") {
                 let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.resources(kind, ""));
                 let versions = dependencies.map(|(_, version)| version).chain([version]).collect();
-                found.push((sink.clone(), resource.clone(), versions));
+                found.push(((sink_index, resource.clone()), versions));
             }
         }
         found
     }
 
     /// Runs a subscription and restarts it with backoff after an error or a panic.
-    async fn supervise(self: Arc<Self>, sink: Arc<dyn Sink>, mut subscription: Subscription) {
+    async fn supervise(self: Arc<Self>, sink_index: usize, mut subscription: Subscription) {
+        let sink: &dyn Sink = &*self.sinks[sink_index];
         let (tenant, resource) = (subscription.tenant, subscription.resource.clone());
-        let _exclusive = self.exclusive.lock((tenant, resource.clone())).await;
+        let _exclusive = self.exclusive.lock((tenant, (sink_index, resource.clone()))).await;
         let mut policy = RestartPolicy::default();
         while !subscription.is_stopping() {
             self.wait_for_rows(self.leader.feed.last_index()).await;

@@ -93,6 +93,11 @@ impl Subscription {
         Some(merge(first.ok(), &mut self.changes))
     }
 
+    /// Waits until the subscription is stopping.
+    pub async fn stopped(&self) {
+        self.stop.cancelled().await;
+    }
+
     /// Sleeps for `duration`. Returns `false` as soon as the subscription is stopping.
     pub async fn sleep(&self, duration: Duration) -> bool {
         self.stop.run_until_cancelled(tokio::time::sleep(duration)).await;

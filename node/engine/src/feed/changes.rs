@@ -8,6 +8,7 @@ use routing::command::Value;
 use routing::event::{ConversationChange, Phase};
 use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
+use routing::quarantine::QuarantineReason;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,6 +60,10 @@ pub struct ConversationChanges {
     /// Whether the conversation is spam.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spam: Option<bool>,
+    /// The reason why the conversation is in quarantine, or `null` when it leaves the quarantine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<QuarantineReason>)]
+    pub quarantine: Option<Option<QuarantineReason>>,
     /// The agent who owns the conversation, also while it is snoozed or resolved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<AgentId>)]
@@ -108,6 +113,7 @@ impl From<Vec<ConversationChange>> for ConversationChanges {
                 ConversationChange::Assignee(agent) => patch.assignee = Some(agent),
                 ConversationChange::Team(team) => patch.team = Some(team),
                 ConversationChange::Spam(spam) => patch.spam = Some(spam),
+                ConversationChange::Quarantine(reason) => patch.quarantine = Some(reason),
                 ConversationChange::MergedInto(target) => patch.merged_into = Some(target),
                 ConversationChange::SnoozedUntil(at_ms) => patch.snoozed_until_ms = Some(at_ms),
                 ConversationChange::Other => {}

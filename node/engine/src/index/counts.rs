@@ -33,6 +33,11 @@ fn from_memory(replica: &Replica<'_>, request: &CountConversations) -> Result<Pa
             ConversationStatus::Pending,
             ConversationStatus::Snoozed,
         ];
+        // Quarantined email is resolved but still awaits review. Only the index has it after its eviction.
+        let is_quarantine = criteria.quarantine == Some(true);
+        if is_quarantine {
+            statuses = vec![ConversationStatus::Resolved];
+        }
         statuses.retain(|status| criteria.statuses.is_empty() || criteria.statuses.contains(status));
         if statuses.is_empty() || criteria.spam == Some(true) {
             continue;
@@ -51,7 +56,7 @@ fn from_memory(replica: &Replica<'_>, request: &CountConversations) -> Result<Pa
             count: true,
             ..Query::default()
         };
-        if !query.text.is_empty() || criteria.customers.is_some() {
+        if is_quarantine || !query.text.is_empty() || criteria.customers.is_some() {
             indexed.push((position, query));
         } else if let Some(agent) = memory::only_agent(&criteria) {
             let count = counts[position].insert(0);

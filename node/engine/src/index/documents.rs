@@ -1,5 +1,6 @@
 //! Builds the documents of conversations and contacts.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use cluster::codec;
@@ -28,13 +29,24 @@ const TITLE_FIELDS: [&str; 2] = ["name", "subject"];
 const CONTACT_HISTORY_MAX: usize = 20;
 
 /// Returns the searchable text of a transcript entry.
-pub(super) fn entry_text(entry: &Entry) -> Option<&str> {
+pub(super) fn entry_text(entry: &Entry) -> Option<Cow<'_, str>> {
     match &entry.kind {
         EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => {
-            Some(&body.text)
+            Some(Cow::Borrowed(&body.text))
         }
-        EntryKind::File { name, .. } => Some(name),
-        EntryKind::Rated { comment, .. } => comment.as_deref(),
+        // Every email has this file, so its name would match all of them.
+        EntryKind::File { name, .. } if name == routing::files::ORIGINAL_EMAIL => None,
+        EntryKind::File { name, .. } => Some(Cow::Borrowed(name)),
+        EntryKind::Email { email, .. } => {
+            let mut parts = vec![email.subject.as_str()];
+            for mailbox in email.mailboxes() {
+                parts.extend(mailbox.name.as_deref());
+                parts.push(&mailbox.address);
+            }
+            parts.retain(|part| !part.is_empty());
+            Some(Cow::Owned(parts.join(" · ")))
+        }
+        EntryKind::Rated { comment, .. } => comment.as_deref().map(Cow::Borrowed),
         _ => None,
     }
 }
@@ -148,7 +160,7 @@ pub(super) fn conversation(
     replica.visit_transcript(view.conversation, |page| {
         document
             .text
-            .extend(page.iter().filter_map(entry_text).map(str::to_owned));
+            .extend(page.iter().filter_map(entry_text).map(Cow::into_owned));
     })?;
     document.status = view.phase;
     document.assignee = view.assignee;

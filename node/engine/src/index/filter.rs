@@ -11,7 +11,7 @@ use runtime::error::EngineError;
 use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
-use super::properties::{DISPOSITION, MENTIONED, NUMBER, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is};
+use super::properties::{DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is};
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
 fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> Filter {
@@ -106,6 +106,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));
     all.extend(criteria.mentioned.map(|agent| is(MENTIONED, agent)));
     all.extend(criteria.spam.map(|spam| is(SPAM, spam)));
+    all.extend(criteria.quarantine.map(|wanted| is(QUARANTINE, wanted)));
     all.extend(
         criteria
             .priority_min

@@ -64,9 +64,14 @@ fn entry_excerpt(query: &TextQuery, entry: &Entry) -> Option<(usize, Excerpt)> {
             (0, comment)
         }
         _ if query.is_empty() => return None,
-        _ => best_excerpt(query, whole)?,
+        _ => best_excerpt(query, &whole)?,
     };
-    (excerpt.seq, excerpt.at_ms) = (Some(entry.seq), Some(entry.at_ms));
+    // Clients show an email's headers as part of its message.
+    let seq = match entry.kind {
+        EntryKind::Email { of, .. } => of,
+        _ => entry.seq,
+    };
+    (excerpt.seq, excerpt.at_ms) = (Some(seq), Some(entry.at_ms));
     Some((clauses, excerpt))
 }
 
@@ -102,7 +107,13 @@ pub(super) fn conversation(
     let mut best = Vec::<(usize, Excerpt)>::new();
     if request.excerpts {
         replica.visit_transcript(id, |page| {
-            best.extend(page.iter().filter_map(|entry| entry_excerpt(query, entry)));
+            for entry in page.iter() {
+                // Every email of a thread repeats its subject and addresses, which would crowd out the messages.
+                let is_header = matches!(entry.kind, EntryKind::Email { .. });
+                let adds_matches = |clauses: usize| best.iter().all(|(other, _)| *other < clauses);
+                let found = entry_excerpt(query, entry).filter(|(clauses, _)| !is_header || adds_matches(*clauses));
+                best.extend(found);
+            }
             best.sort_by_key(|(clauses, excerpt)| Reverse((*clauses, excerpt.seq)));
             best.truncate(SEARCH_EXCERPTS_MAX);
         })?;

@@ -10,6 +10,7 @@ use crate::query::is_visible_to_queue;
 pub(super) const DISPOSITION: &str = "disposition";
 pub(super) const MENTIONED: &str = "mentioned";
 pub(super) const NUMBER: &str = "number";
+pub(super) const QUARANTINE: &str = "quarantine";
 pub(super) const SPAM: &str = "spam";
 pub(super) const STATUS: &str = "status";
 /// The team's name, which is empty if there is no team.
@@ -30,6 +31,7 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
     let single = match name {
         DISPOSITION => view.disposition.as_deref().map(Cow::Borrowed),
         NUMBER => Some(view.number.to_string().into()),
+        QUARANTINE => flag(view.quarantine.is_some()),
         SPAM => flag(view.spam),
         STATUS => Some(view.status.as_str().into()),
         TEAM => Some(view.team.as_deref().unwrap_or_default().into()),
@@ -47,7 +49,17 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
 
 /// Returns all of a conversation's properties, as (name, value).
 pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
-    let names = [DISPOSITION, MENTIONED, NUMBER, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE].into_iter();
+    let names = [
+        DISPOSITION,
+        MENTIONED,
+        NUMBER,
+        QUARANTINE,
+        SPAM,
+        STATUS,
+        TEAM,
+        VISIBLE_TO_QUEUE,
+    ]
+    .into_iter();
     names
         .flat_map(|name| values(view, name).map(move |value| (name.to_owned(), value.into_owned())))
         .collect()

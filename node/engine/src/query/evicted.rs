@@ -1,6 +1,6 @@
 //! Queries that find what a command needs of a conversation that is no longer in memory.
 
-use routing::channels::ProviderId;
+use routing::channels::{ChannelAddress, ProviderId};
 use routing::event::ClosedConversation;
 use routing::ids::{ConversationId, CustomerId, Seq};
 use runtime::error::EngineError;
@@ -18,6 +18,19 @@ pub struct StoredConversation(pub ConversationId);
 impl StoredConversation {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<ClosedConversation>, EngineError> {
         replica.closed(self.0)
+    }
+}
+
+/// Returns the address at which a conversation's customer receives replies, also after the conversation was evicted.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReplyAddress(pub ConversationId);
+
+impl ReplyAddress {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<ChannelAddress>, EngineError> {
+        match replica.with_tenant(|tenant| tenant.conversation(self.0).map(|_| tenant.reach(self.0).cloned()))? {
+            Some(reach) => Ok(reach),
+            None => Ok(replica.closed(self.0)?.and_then(|closed| closed.reach())),
+        }
     }
 }
 

@@ -53,6 +53,7 @@ impl Paged for Entry {
                 body.text.len()
             }
             EntryKind::Redacted { replacement, .. } => replacement.text.len(),
+            EntryKind::Email { email, .. } => email.encoded_len(),
             _ => 0,
         }
     }

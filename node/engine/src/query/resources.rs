@@ -2,7 +2,7 @@
 
 use policy::resources::{Resource as _, RetentionRule};
 use protocol::limits::PAGE_MAX;
-use routing::resources::{ResourceId, ResourceVersion};
+use routing::resources::{CheckpointSlot, ResourceId, ResourceVersion};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
@@ -68,11 +68,11 @@ impl ResourceVersions {
 
 /// Returns the checkpoint of a resource, such as a webhook's position in the feed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Checkpoint(pub ResourceId);
+pub struct Checkpoint(pub ResourceId, pub CheckpointSlot);
 
 impl Checkpoint {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<routing::resources::Checkpoint>, EngineError> {
-        replica.with_tenant(|tenant| tenant.checkpoint(&self.0).cloned())
+        replica.with_tenant(|tenant| tenant.checkpoint(&self.0, self.1).cloned())
     }
 }
 

@@ -89,6 +89,8 @@ pub struct SearchCriteria {
     pub mentioned: Option<AgentId>,
     /// Whether the conversation is marked as spam.
     pub spam: Option<bool>,
+    /// Whether the conversation is in quarantine.
+    pub quarantine: Option<bool>,
     /// The lowest acceptable priority.
     pub priority_min: Option<u8>,
     /// The acceptable customer IDs, such as those of a company's contacts.

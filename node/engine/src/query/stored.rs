@@ -196,9 +196,9 @@ impl Replica<'_> {
     fn redacted(&self, id: ConversationId, seq: Seq, original: Option<Entry>) -> Result<Option<Entry>, EngineError> {
         let mut entry = self.replacement(id, seq)?.or(original);
         if let Some(EntryKind::Redacted { of, replacement, .. }) = entry.as_mut().map(|entry| &mut entry.kind)
-            && let Some(
-                EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. },
-            ) = self.replacement(id, *of)?.map(|entry| entry.kind)
+            && let Some(body) = self
+                .replacement(id, *of)?
+                .and_then(|entry| entry.kind.replacement_body())
         {
             *replacement = body;
         }

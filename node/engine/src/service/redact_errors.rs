@@ -130,6 +130,8 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::RequestHuman { conversation }
         | Command::ReceiveMessage { conversation, .. }
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
+        Command::SendEmail(request) => Some(request.conversation),
+        Command::RecordEmail(request) => Some(request.conversation),
         Command::ChangeChannel(change) => Some(change.conversation),
         Command::ApplyTurn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
@@ -162,6 +164,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::Checkpoint { .. }
         | Command::UpdateContacts { .. }
         | Command::Identify { .. }
+        | Command::StoreFile(_)
         | Command::AppendFile { .. }
         | Command::FinishFile { .. }
         | Command::RemoveFile { .. }

@@ -127,9 +127,10 @@ impl Content<'_> {
 /// Visits a command's contents in the order of their events. This list is part of the data format. Text that it omits
 /// is encrypted with the head, and again for its row.
 fn for_each_content(command: &mut Command, mut visit: impl FnMut(Content<'_>)) {
-    if let Command::AppendFile { content, .. } = command {
-        visit(Content::File(content));
-        return;
+    match command {
+        Command::AppendFile { content, .. } => return visit(Content::File(content)),
+        Command::StoreFile(file) => return visit(Content::File(&mut file.content)),
+        _ => {}
     }
     let mut visit_body = |body: &mut Body| visit(Content::Text(&mut body.text));
     match command {
@@ -140,6 +141,7 @@ fn for_each_content(command: &mut Command, mut visit: impl FnMut(Content<'_>)) {
         | Command::ReceiveMessage { body, .. }
         | Command::BeginOutbound { body, .. } => visit_body(body),
         Command::StartConversation { message, .. } => message.iter_mut().for_each(visit_body),
+        Command::SendEmail(request) => visit_body(&mut request.body),
         Command::StartOutbound(start) => start.message.iter_mut().for_each(visit_body),
         Command::ApplyTurn(turn) => {
             if let Some((_, _, actions)) = &mut turn.owner {

@@ -22,8 +22,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use aes_gcm_siv::aead::{AeadInPlace, KeyInit};
-use aes_gcm_siv::{Aes128GcmSiv, Nonce, Tag};
 use bytes::Bytes;
 use cluster::codec;
 use cluster::limits::ROW_VALUE_MAX_BYTES;
@@ -307,12 +305,12 @@ pub(super) const NONCE_BYTES: usize = 12;
 
 /// An AES-128-GCM-SIV cipher with an expanded key. Its public methods use a fixed nonce.
 #[derive(Clone)]
-pub struct Cipher(Aes128GcmSiv);
+pub struct Cipher(gcm_siv::Key);
 
 impl Cipher {
     /// Creates a cipher from the key of a conversation or customer.
     pub fn new(key: &Seed) -> Self {
-        Self(Aes128GcmSiv::new(key.into()))
+        Self(gcm_siv::Key::new(key))
     }
 
     /// Encrypts `bytes[head..]` in place and appends the tag. `about` is associated data, which must be the same for
@@ -324,8 +322,7 @@ impl Cipher {
 
     /// Encrypts `bytes[start..]` in place with `nonce` and appends the tag.
     pub(super) fn encrypt_tail(&self, nonce: [u8; NONCE_BYTES], about: &[u8], bytes: &mut Vec<u8>, start: usize) {
-        let nonce = Nonce::from(nonce);
-        let sealed = self.0.encrypt_in_place_detached(&nonce, about, &mut bytes[start..]);
+        let sealed = self.0.encrypt(nonce, about, &mut bytes[start..]);
         let tag = sealed.expect("AES-GCM-SIV fails only for inputs over 64 GiB");
         bytes.extend_from_slice(&tag);
     }
@@ -349,9 +346,7 @@ impl Cipher {
         };
         let (text, tag) = sealed.split_last_chunk::<TAG_BYTES>().ok_or_else(damaged)?;
         let mut text = text.to_vec();
-        let opened = self
-            .0
-            .decrypt_in_place_detached(&Nonce::from(nonce), about, &mut text, &Tag::from(*tag));
+        let opened = self.0.decrypt(nonce, about, &mut text, *tag);
         opened.map(|()| text).map_err(|_| damaged())
     }
 }

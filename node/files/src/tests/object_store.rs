@@ -226,7 +226,7 @@ async fn sweep_deletes_the_object_of_an_abandoned_upload() {
             by,
             name: "cat.png".to_owned(),
             bytes,
-            private: false,
+            role: routing::files::FileRole::Message,
         };
         let (offset, content) = (0, content.clone());
         rig.run(OWN_TENANT, begin);

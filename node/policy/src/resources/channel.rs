@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{Resource, Secret, id_of};
+use super::{MailboxOAuth, PlusAddressing, Resource, Secret, id_of, render_signature};
 use crate::mapping::Mapping;
 
 /// An account with a messaging service, SMS gateway, email server or push service. Providers deliver inbound messages
@@ -300,7 +300,7 @@ pub enum RequestEncoding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EmailService {
-    /// The account's email address. The mail server must also deliver plus addresses such as `NAME+anything@HOST`.
+    /// The account's email address. See also `plus_addressing`.
     #[schema(min_length = 3, max_length = 254, example = "support@shop.example")]
     pub address: String,
     /// The sender name that customers see.
@@ -310,12 +310,19 @@ pub struct EmailService {
     /// The outgoing mail server: `smtp://HOST:PORT` (with STARTTLS if available) or `smtps://HOST:PORT`.
     #[schema(min_length = 8, max_length = 500, example = "smtp://mail.example:587")]
     pub smtp: String,
-    /// The IMAP server whose INBOX is fetched, as an alternative to LMTP: `imaps://HOST`, or `imap://HOST:PORT` on a
-    /// trusted network. Fetched email is marked as read.
+    /// The IMAP server from which email is fetched, as an alternative to LMTP: `imaps://HOST`, or `imap://HOST` for
+    /// STARTTLS. Fetched email is marked as read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 500, example = "imaps://mail.example")]
     pub imap: Option<String>,
-    /// The user name for SMTP and IMAP. For IMAP, it defaults to `address`.
+    /// The IMAP folder to import. Defaults to `INBOX`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 255)]
+    pub folder: Option<String>,
+    /// The OAuth application to sign in with, instead of `password`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth: Option<MailboxOAuth>,
+    /// The user name for SMTP and IMAP. For IMAP and OAuth, it defaults to `address`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 254)]
     pub user: Option<String>,
@@ -331,6 +338,33 @@ pub struct EmailService {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 254, example = "mx.shop.example")]
     pub authserv_id: Option<String>,
+    /// The signature under agents' emails, in Markdown. It can use `{{ agent }}`, `{{ agent_first_name }}` and
+    /// `{{ mailbox }}`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(max_length = 2000)]
+    pub signature: String,
+    /// Whether to omit the agent's name from the sender name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hide_agent_name: bool,
+    /// Where outbound email uses plus addresses. Defaults to `reply_to` for Google and Microsoft, and otherwise to `all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plus_addressing: Option<PlusAddressing>,
+    /// The maximum total size of an outbound email's files, in MiB. Defaults to 25. Encoding adds about a third.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 50)]
+    pub attachments_max_mb: Option<u8>,
+    /// The HTTPS URL of the logo in emailed transcripts and surveys. Without it, they show `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(
+        pattern = "^https://[^ ]+$",
+        max_length = 500,
+        example = "https://shop.example/logo.png"
+    )]
+    pub logo_url: Option<String>,
+    /// The accent color of emailed transcripts and surveys, such as `#0b5fb0`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(pattern = "^#[0-9a-fA-F]{6}$", example = "#0b5fb0")]
+    pub brand_color: Option<String>,
     /// DKIM settings (RFC 6376) for signing outgoing email. Omit them if your mail server already signs messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dkim: Option<Dkim>,
@@ -486,7 +520,11 @@ impl ChannelAccount {
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let http = self.http.iter().flat_map(|http| http.secrets.values());
         let mail = self.email.iter();
-        let mail = mail.flat_map(|mail| mail.password.iter().chain(mail.dkim.iter().map(|dkim| &dkim.secret)));
+        let mail = mail.flat_map(|mail| {
+            let client_secret = mail.oauth.iter().flat_map(|oauth| &oauth.client_secret);
+            let dkim = mail.dkim.iter().map(|dkim| &dkim.secret);
+            mail.password.iter().chain(client_secret).chain(dkim)
+        });
         let push = self.push.iter().map(|push| &push.key);
         let driver = self.driver.iter().flat_map(|driver| driver.secrets.values());
         http.chain(mail).chain(push).chain(driver).map(String::as_str)
@@ -563,6 +601,17 @@ impl Resource for ChannelAccount {
                 if mail.imap.iter().chain([&mail.smtp]).any(|url| url.contains('@')) {
                     let why = "`smtp` and `imap` must not contain credentials; set `user`, and set `password` to the name of a secret";
                     return Some(("email", why.to_owned()));
+                }
+                if !mail.signature.trim().is_empty()
+                    && let Err(reason) = render_signature(&mail.signature, "Agent", "Mailbox")
+                {
+                    return Some(("email", format!("`signature` is invalid: {reason}")));
+                }
+                if mail.oauth.is_some() && mail.password.is_some() {
+                    return Some(("email", "set either `password` or `oauth`".to_owned()));
+                }
+                if let Some(reason) = mail.oauth.as_ref().and_then(MailboxOAuth::validation_error) {
+                    return Some(("email", reason.to_owned()));
                 }
                 let wrong = mail
                     .imap

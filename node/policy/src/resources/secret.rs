@@ -49,7 +49,7 @@ impl Secret {
 }
 
 impl Resource for Secret {
-    const KIND: &'static str = "secret";
+    const KIND: &'static str = routing::resources::SECRET_KIND;
     const HIDDEN: &'static [&'static str] = &["value"];
 
     fn validation_error(&self) -> Option<(&'static str, String)> {

@@ -51,6 +51,7 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
         team: None,
         live: true,
         spam: false,
+        quarantine: None,
         merged_into: None,
         merged: Vec::new(),
         updated_at_ms: 0,

@@ -55,7 +55,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
             | EntryKind::CallbackRequested { .. }
             | EntryKind::Rated { .. }
             | EntryKind::File { .. }
-            | EntryKind::Sender { .. }
+            | EntryKind::Email { .. }
             | EntryKind::Redacted { .. }
             | EntryKind::ExternalParticipant { .. }
     )
@@ -180,6 +180,7 @@ impl Viewer {
             assignee: None,
             team: None,
             spam: false,
+            quarantine: None,
             merged_into: None,
             merged: Vec::new(),
             updated_at_ms: 0,

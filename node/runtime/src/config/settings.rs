@@ -745,7 +745,7 @@ pub const SETTINGS: &[Setting] = &[
         default: "",
         needed: false,
         doc: "Address of the ClamAV daemon that scans attachments for viruses, as `host:port` or the path of a Unix \
-              socket. Its `StreamMaxLength` must be at least 10 MiB. If not set, attachments are not scanned.",
+              socket. Its `StreamMaxLength` must be at least 64 MiB. If not set, attachments are not scanned.",
     },
     Setting {
         section: "files",

@@ -108,7 +108,11 @@ fn report_everything() {
     messages_imported(3);
     repeat_contacts(1);
     channel_received(true);
+    email_quarantined("spam");
     channel_sent("accepted");
+    email_bounced();
+    mailbox_failing("t", "support", "receiving", true);
+    mailbox_token_refresh("refreshed");
     data_keys("current", 1);
     unseal_failure("corrupt");
     request_failed(&EngineError::RequestQuotaExceeded { retry_after_ms: 1 });

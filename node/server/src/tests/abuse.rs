@@ -127,7 +127,7 @@ async fn visitors_displace_only_their_own_idle_uploads() {
             by: Principal::Customer(uploader),
             name: "file".to_owned(),
             bytes: 1,
-            private: false,
+            role: routing::files::FileRole::Message,
         };
         rig.run(OWN_TENANT, begin);
     }

@@ -45,6 +45,7 @@ const PUBLIC: &[&str] = &[
     "POST /v1/login/passkey/options",
     "POST /v1/login/password",
     "POST /v1/login/second-factor",
+    "GET /v1/mailbox-sign-in/callback",
     "POST /v1/password-reset",
     "POST /v1/password-reset/confirm",
     "GET /v1/sign-in-options",

@@ -10,6 +10,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
     let act = path.rsplit_once("{conversation}/").map_or("", |(_, act)| act);
     match act {
         "messages" => json!({"body": {"text": "x"}, "epoch": epoch}),
+        "emails" => json!({"to": [{"address": "ann@example.org"}], "body": {"text": "x"}, "epoch": epoch}),
         "files" => json!({"any": "bytes"}),
         "notes" => json!({"body": {"text": "x"}}),
         "integration/notes" => json!({"integration": "shop", "text": "x"}),

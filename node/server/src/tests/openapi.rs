@@ -198,7 +198,7 @@ fn every_operation_is_fully_described() {
         );
         let responses = operation["responses"].as_object().unwrap();
         // The login routes respond with redirects.
-        let success = if path.starts_with("/v1/login") && method == "get" {
+        let success = if (path.starts_with("/v1/login") || path.starts_with("/v1/mailbox-sign-in")) && method == "get" {
             '3'
         } else {
             '2'

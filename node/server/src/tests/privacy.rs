@@ -1,5 +1,7 @@
 //! Tests of redaction, legal holds, the export of a contact, and the copies that an erasure must reach.
 
+mod email;
+
 use std::sync::atomic::Ordering;
 
 use engine::store::tables::{Decryptor, ENTRIES, REPLACEMENTS};

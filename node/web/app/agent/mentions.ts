@@ -25,6 +25,7 @@ function toNotice({ agent_seq, at_ms, by, by_name, conversation, entry }: Schema
     : t("agent.customer");
   const content = entry?.content;
   if (content?.kind === "undelivered") {
+    // The failed recipient is not always the customer: it can be a Cc address or part of a side conversation.
     const title = t(content.unconfirmed ? "agent.notice.unconfirmed" : "agent.notice.undelivered", { name });
     return { ...common, kind: "undelivered", title, detail: content.why };
   }

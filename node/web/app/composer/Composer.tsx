@@ -1,8 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { Ear, Lock, Reply } from "lucide-react";
+import { Ear, Forward, Lock, Reply, Split } from "lucide-react";
 import { type Ref, useImperativeHandle, useRef } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
 import { accessTo, isPhoneCall } from "@/conversation/access";
+import { useChannelAccounts } from "@/conversation/queries";
 import { customerName, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
@@ -10,10 +11,13 @@ import { channelLabel, formatDateTime, useNow } from "@/ui";
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { MODES, type Mode, setMode, useDraftStates } from "./drafts";
+import { ConversationEmail } from "./email/ConversationEmail";
+import { composeEmail } from "./email/compose";
+import { OutgoingEmails } from "./email/OutgoingEmails";
 import { stageFiles } from "./files";
 
-const ICONS = { reply: Reply, note: Lock, whisper: Ear };
-const SHORTCUTS = { reply: "r", note: "n", whisper: undefined };
+const ICONS = { reply: Reply, note: Lock, whisper: Ear, side: Split };
+const SHORTCUTS = { reply: "r", note: "n", whisper: undefined, side: undefined };
 
 type Access = ReturnType<typeof accessTo>;
 
@@ -29,8 +33,10 @@ function replyDeadline({ channel, attributes }: Conversation): number | undefine
 function obstacleTo(mode: Mode, conversation: Conversation, access: Access): string | undefined {
   if (mode === "note") return access.canNote ? undefined : t("composer.blocked.note");
   if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
+  if (conversation.quarantine) return t("composer.blocked.quarantine");
   if (conversation.spam) return t("composer.blocked.spam");
   if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
+  if (mode === "side") return access.isMine || access.canReply ? undefined : t("composer.blocked.assignee");
   if (isPhoneCall(conversation)) return t("composer.blocked.call");
   if (!access.canReply) return t(access.role ? "composer.blocked.role" : "composer.blocked.assignee");
   if ((replyDeadline(conversation) ?? Infinity) < serverNow())
@@ -39,7 +45,8 @@ function obstacleTo(mode: Mode, conversation: Conversation, access: Access): str
 }
 
 /** Says who will read a message, or what else sending it does. */
-function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, role }: Access): string {
+function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, role }: Access, isEmail: boolean): string {
+  if (mode === "side") return "";
   if (mode !== "reply") return t("composer.hint.private");
   if (canClaim) return t("composer.hint.assigns");
   if (conversation.status !== "open") return t("composer.hint.reopens");
@@ -47,6 +54,8 @@ function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, rol
     return t("composer.hint.colleague", { name: conversation.assignee_name });
   const deadline = replyDeadline(conversation);
   if (deadline) return t("composer.hint.deadline", { time: formatDateTime(deadline) });
+  // An email lists its own recipients.
+  if (isEmail) return "";
   return t("composer.hint.to", { name: customerName(conversation), channel: channelLabel(conversation.channel) });
 }
 
@@ -55,7 +64,7 @@ export interface ComposerHandle {
   attach: (files: File[]) => void;
 }
 
-/** The Reply, Note and Whisper tabs. Once the user has chosen a tab or typed in it, only the user changes it. */
+/** The Reply, Note, Whisper and Side conversation tabs. Once the user has chosen or typed in one, only the user changes it. */
 export function Composer({
   conversation,
   isActive,
@@ -72,9 +81,14 @@ export function Composer({
   const drafts = useDraftStates(id);
   const wantsFocus = useRef(false);
   const mode = drafts.mode ?? (access.canReply ? "reply" : access.canWhisper ? "whisper" : "note");
-  const modes = MODES.filter(
-    (one) => one !== "whisper" || access.canWhisper || one === mode || drafts.whisper === "filled",
-  );
+  const accounts = useChannelAccounts().data;
+  const mailboxes = accounts?.filter(({ email }) => email) ?? [];
+  const isEmail =
+    !conversation.live &&
+    (accounts ? mailboxes.some(({ channel }) => channel === conversation.channel) : conversation.channel === "email");
+  const isOffered = { reply: true, note: true, whisper: access.canWhisper, side: isEmail };
+  const modes = MODES.filter((one) => isOffered[one] || one === mode || drafts[one] === "filled");
+  const writesEmail = mode === "side" || (mode === "reply" && isEmail);
   const obstacle = obstacleTo(mode, conversation, access);
 
   function write(next: Mode) {
@@ -82,7 +96,7 @@ export function Composer({
     setMode(id, next);
   }
   useCommands(
-    modes.map((one) => ({
+    MODES.filter((one) => modes.includes(one) || (one === "side" && mailboxes.length > 0)).map((one) => ({
       id: `composer.${one}`,
       label: t(`composer.command.${one}`),
       group: t("conversation.title"),
@@ -92,15 +106,30 @@ export function Composer({
     })),
     isActive,
   );
-  useImperativeHandle(ref, () => ({ attach: (files) => stageFiles(id, mode, files) }));
+  useCommands(
+    [
+      {
+        id: "composer.forward",
+        label: t("composer.command.forward"),
+        group: t("conversation.title"),
+        icon: Forward,
+        run: () => composeEmail(id, { action: "forward" }),
+      },
+    ],
+    isActive && isEmail,
+  );
+  useImperativeHandle(ref, () => ({ attach: (files) => stageFiles(id, mode, files, { isEmail: writesEmail }) }));
+  const editorProps = { conversation, isBlocked: Boolean(obstacle), wantsFocus };
 
   return (
     <Tabs
       className={styles.composer}
-      data-private={mode !== "reply" || undefined}
+      data-private={mode === "note" || mode === "whisper" || undefined}
+      data-side={mode === "side" || undefined}
       selectedKey={mode}
       onSelectionChange={(key) => setMode(id, MODES.find((one) => one === key) ?? mode)}
     >
+      <OutgoingEmails conversation={id} />
       <div className={styles.top}>
         <TabList aria-label={t("composer.modes")} className={styles.tabs}>
           {modes.map((one) => {
@@ -120,7 +149,7 @@ export function Composer({
             );
           })}
         </TabList>
-        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access)}</span>}
+        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail)}</span>}
       </div>
       <TabPanel key={mode} id={mode}>
         {obstacle && (
@@ -129,9 +158,12 @@ export function Composer({
           </p>
         )}
         {/* Removing an editor that is in use would turn the next keystrokes into shortcuts. */}
-        {(!obstacle || drafts[mode]) && (
-          <DraftEditor conversation={conversation} mode={mode} isBlocked={Boolean(obstacle)} wantsFocus={wantsFocus} />
-        )}
+        {(!obstacle || drafts[mode]) &&
+          (writesEmail ? (
+            <ConversationEmail {...editorProps} mode={mode} />
+          ) : (
+            <DraftEditor {...editorProps} mode={mode} isEmail={isEmail} />
+          ))}
       </TabPanel>
     </Tabs>
   );

@@ -70,13 +70,18 @@ function Assistant({ conversation, editor }: { conversation: Conversation; edito
 
 /** The buttons below the editor. They do not render again while the user types. */
 export const Tools = memo(function Tools({
+  id,
+  isEmail,
   editor,
   conversation,
   mode,
   hasCanned,
 }: {
+  /** The ID of the draft. */
+  id: string;
+  isEmail?: boolean;
   editor: Editor;
-  conversation: Conversation;
+  conversation?: Conversation;
   mode: Mode;
   hasCanned: boolean;
 }) {
@@ -103,7 +108,7 @@ export const Tools = memo(function Tools({
       <FileTrigger
         allowsMultiple
         onSelect={(files) => {
-          stageFiles(conversation.conversation, mode, [...(files ?? [])]);
+          stageFiles(id, mode, [...(files ?? [])], { isEmail });
           editor.commands.focus();
         }}
       >
@@ -127,7 +132,7 @@ export const Tools = memo(function Tools({
           onPress={() => typeTrigger("@")}
         />
       )}
-      {mode === "reply" && <Assistant conversation={conversation} editor={editor} />}
+      {mode === "reply" && conversation && <Assistant conversation={conversation} editor={editor} />}
     </>
   );
 });

@@ -1,5 +1,5 @@
 import { FileText, X } from "lucide-react";
-import { useEffect, useState } from "react";
+import { type ReactNode, useEffect, useState } from "react";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { t } from "@/i18n";
 import { formatBytes, IconButton, Tag } from "@/ui";
@@ -9,7 +9,7 @@ import { type Draft, type Mode, type StagedFile, updateDraft } from "./drafts";
 import { loadFile, unstageFile, useSaving, useUploads } from "./files";
 import { useUploadingDraft } from "./pending";
 
-function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
+export function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
   const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};
   const isSaving = useSaving((ids) => ids.includes(id));
   const [preview, setPreview] = useState<string>();
@@ -43,12 +43,23 @@ function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; o
 }
 
 /** Everything that will be sent along with the text: files, quick replies, a location or a sticker. */
-export function Tray({ conversationId, mode, draft }: { conversationId: string; mode: Mode; draft: Draft }) {
+export function Tray({
+  conversationId,
+  mode,
+  draft,
+  children,
+}: {
+  conversationId: string;
+  mode: Mode;
+  draft: Draft;
+  children?: ReactNode;
+}) {
   const { files, choices, place, verbatim } = draft;
   const heldText = useUploadingDraft(conversationId, mode)?.text;
   const change = (changed: Draft) => updateDraft(conversationId, mode, (current) => ({ ...current, ...changed }));
   return (
     <div className={styles.tray}>
+      {children}
       {files?.map((file) => (
         <FileChip key={file.id} file={file} onRemove={() => unstageFile(conversationId, mode, file.id)} />
       ))}

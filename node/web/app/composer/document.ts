@@ -12,6 +12,9 @@ export function flatten(node: JSONContent): JSONContent[] {
   return [node, ...(node.content ?? []).flatMap(flatten)];
 }
 
+/** Returns the placeholder that stands for an inline image's URL until the file is uploaded. */
+export const stagedUrl = (id: string) => `cid:staged-${id}-image`;
+
 function textOf(node: JSONContent): string {
   const children = (node.content ?? []).map(textOf);
   switch (node.type) {
@@ -22,6 +25,8 @@ function textOf(node: JSONContent): string {
     }
     case "mention":
       return `@${node.attrs?.label}`;
+    case "image":
+      return `[${node.attrs?.name}]`;
     case "hardBreak":
       return "\n";
     case "paragraph":

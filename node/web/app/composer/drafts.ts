@@ -7,8 +7,10 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { paragraphs, plainText } from "./document";
 
-export const MODES = ["reply", "note", "whisper"] as const;
+export const MODES = ["reply", "note", "whisper", "side"] as const;
 export type Mode = (typeof MODES)[number];
+/** The modes that are sent as a message. A side conversation is always email. */
+export type MessageMode = Exclude<Mode, "side">;
 
 /** An attachment that has not been sent. Its content is in IndexedDB under `id`. */
 export interface StagedFile {
@@ -17,9 +19,37 @@ export interface StagedFile {
   bytes: number;
 }
 
+export type EmailAction = "reply" | "reply_all" | "forward" | "side";
+
+/** The user's choices for an email. The server's defaults apply to the absent ones. */
+export interface EmailFields {
+  action?: EmailAction;
+  /** The sequence number of the message to answer or forward. */
+  inReplyTo?: number;
+  /** The name of the sending channel account. */
+  account?: string;
+  /** The contact for whom a new email was written, and the address that stands for them. */
+  contact?: { customer: string; address?: string };
+  to?: Schemas["EmailRecipient"][];
+  cc?: Schemas["EmailRecipient"][];
+  bcc?: Schemas["EmailRecipient"][];
+  subject?: string;
+  signature?: boolean;
+  quote?: boolean;
+  /** The IDs of the original's files that a forward leaves out. */
+  omitted?: string[];
+}
+
 export interface Draft {
   doc?: JSONContent;
   files?: StagedFile[];
+  /** Every image that was put into `doc`. Deleted ones stay stored, because the editor's Undo can bring them back. */
+  images?: StagedFile[];
+  email?: EmailFields;
+  /** Why the email was not sent. */
+  error?: string;
+  /** The draft that an undone or refused email displaced. They are not merged, because their recipients can differ. */
+  next?: Draft;
   /** Quick replies for the customer. */
   choices?: string[];
   /** A `geo:` URI. */
@@ -75,7 +105,13 @@ export const hasDrafts = () => Object.keys(localStorage).some((key) => key.start
 
 /** Returns whether a draft has anything to send. */
 export const hasContent = (draft?: Draft) => Boolean(draft?.files?.length || plainText(draft?.doc));
-const hasAnyContent = (drafts: Drafts) => MODES.some((mode) => hasContent(drafts[mode]));
+
+/** Returns whether a draft has any input, including only recipients or a subject. */
+export function isWorthKeeping(draft: Draft = {}): boolean {
+  const { to, cc, bcc, subject } = draft.email ?? {};
+  return hasContent(draft) || Boolean(draft.next || subject || to?.length || cc || bcc?.length);
+}
+const hasAnyContent = (drafts: Drafts) => MODES.some((mode) => isWorthKeeping(drafts[mode]));
 
 export function getDrafts(conversation: string): Drafts {
   const key = keyOf(conversation);
@@ -128,15 +164,16 @@ export function insertIntoDraft(conversation: string, text: string): void {
 
 export const useDrafts = (conversation: string) => useSyncExternalStore(subscribe, () => getDrafts(conversation));
 
-const stateOf = (draft?: Draft) => draft && (hasContent(draft) ? "filled" : "empty");
+const stateOf = (draft?: Draft) => draft && (isWorthKeeping(draft) ? "filled" : "empty");
 
 /** Returns the selected mode and the state of each draft. Unlike `useDrafts`, it does not change with every keystroke. */
 export function useDraftStates(conversation: string) {
-  const select = useShallow(({ mode, reply, note, whisper }: Drafts) => ({
+  const select = useShallow(({ mode, reply, note, whisper, side }: Drafts) => ({
     mode,
     reply: stateOf(reply),
     note: stateOf(note),
     whisper: stateOf(whisper),
+    side: stateOf(side),
   }));
   return useSyncExternalStore(subscribe, () => select(getDrafts(conversation)));
 }

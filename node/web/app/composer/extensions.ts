@@ -1,6 +1,8 @@
+import { Node } from "@tiptap/core";
 import { Mention } from "@tiptap/extension-mention";
 import { StarterKit } from "@tiptap/starter-kit";
 import { safeUrl } from "@/conversation/links";
+import { stagedUrl } from "./document";
 
 /** The formatting that Markdown, and therefore every channel, can carry. */
 export const formatting = StarterKit.configure({
@@ -15,3 +17,19 @@ export const formatting = StarterKit.configure({
 
 /** The mention node without its popup, which `useSuggestions` provides. */
 export const mention = Mention.extend({ addProseMirrorPlugins: () => [] });
+
+/** An inline image of an email. Its attributes are a `StagedFile`, so pasted HTML cannot add a remote image. */
+export const image = Node.create({
+  name: "image",
+  group: "inline",
+  inline: true,
+  draggable: true,
+  addAttributes: () => ({
+    id: { parseHTML: (element) => element.dataset.staged },
+    name: { parseHTML: (element) => element.getAttribute("alt") ?? "" },
+    bytes: { parseHTML: (element) => Number(element.dataset.bytes) },
+  }),
+  parseHTML: () => [{ tag: "img[data-staged]" }],
+  renderHTML: ({ node: { attrs } }) => ["img", { "data-staged": attrs.id, "data-bytes": attrs.bytes, alt: attrs.name }],
+  renderMarkdown: ({ attrs }) => `![${attrs?.name.replace(/[^\p{L}\p{N}.-]+/gu, " ")}](${stagedUrl(attrs?.id)})`,
+});

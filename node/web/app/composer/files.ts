@@ -5,10 +5,11 @@ import { reportNotSent } from "@/agent/notices";
 import { errorMessage, storageKey, uploadFile } from "@/data";
 import { t } from "@/i18n";
 import { formatBytes, toast } from "@/ui";
-import { getDrafts, type Mode, updateDraft, warnNotSaved } from "./drafts";
+import { type Draft, getDrafts, type Mode, type StagedFile, updateDraft, warnNotSaved } from "./drafts";
 
-/** The server's limit. */
+/** The server's limits. */
 const FILE_MAX_BYTES = 10 << 20;
+const EMAIL_FILE_MAX_BYTES = 25 << 20;
 
 /** The files that IndexedDB has not stored. Once it has, its copy is the only one, so all tabs see its removal. */
 const inMemory = new Map<string, File>();
@@ -39,14 +40,14 @@ function guardUnload(): void {
 useUploads.subscribe(guardUnload);
 useSaving.subscribe(guardUnload);
 
-/** Adds files to a draft. They stay in the browser until it is sent. */
-export function stageFiles(conversation: string, mode: Mode, files: File[]): void {
+/** Stores files in the browser. Those that cannot be sent are reported and left out. */
+export function storeFiles(files: File[], { isEmail = false } = {}): StagedFile[] {
+  const limit = isEmail ? EMAIL_FILE_MAX_BYTES : FILE_MAX_BYTES;
+  const stored: StagedFile[] = [];
   for (const file of files) {
     const { name, size: bytes } = file;
-    if (bytes === 0 || bytes > FILE_MAX_BYTES) {
-      toast.error(
-        t(bytes ? "composer.file.tooLarge" : "composer.file.empty", { name, limit: formatBytes(FILE_MAX_BYTES) }),
-      );
+    if (bytes === 0 || bytes > limit) {
+      toast.error(t(bytes ? "composer.file.tooLarge" : "composer.file.empty", { name, limit: formatBytes(limit) }));
       continue;
     }
     const id = String(randomId());
@@ -55,8 +56,23 @@ export function stageFiles(conversation: string, mode: Mode, files: File[]): voi
     void set(id, file, store())
       .then(() => inMemory.delete(id), warnNotSaved)
       .finally(() => useSaving.setState((ids) => ids.filter((other) => other !== id), true));
-    updateDraft(conversation, mode, (draft) => ({ ...draft, files: [...(draft.files ?? []), { id, name, bytes }] }));
+    stored.push({ id, name, bytes });
   }
+  return stored;
+}
+
+/** Adds files to a draft. They stay in the browser until it is sent. */
+export function stageFiles(conversation: string, mode: Mode, files: File[], options?: { isEmail?: boolean }): void {
+  const stored = storeFiles(files, options);
+  if (stored.length)
+    updateDraft(conversation, mode, (draft) => ({ ...draft, files: [...(draft.files ?? []), ...stored] }));
+}
+
+/** Deletes the stored files and images of a draft that was sent or discarded. Never rejects. */
+export async function deleteFiles({ files = [], images = [] }: Draft): Promise<void> {
+  const ids = [...files, ...images].map(({ id }) => id);
+  for (const id of ids) inMemory.delete(id);
+  if (ids.length) await delMany(ids, store()).catch(warnNotSaved);
 }
 
 /** Returns a staged file, or `undefined` if the browser has lost it. */

@@ -7,17 +7,25 @@ import { useUploads } from "./files";
 
 const NOTICEABLE_MS = 1000;
 
-/** A draft that has left the editor, but waits for an assignment or for its files before it enters the outbox. */
+/** A draft that has left the editor, but waits for an assignment, its files or the delay for Undo. */
 interface Submission {
   conversation: string;
   mode: Mode;
-  text: string;
-  hasFiles: boolean;
+  text?: string;
+  hasFiles?: boolean;
   /** Resolves to `false` if the draft went back to the editor. */
   result: Promise<boolean>;
 }
 
-export const useSubmissions = create<Submission[]>(() => []);
+const useSubmissions = create<Submission[]>(() => []);
+
+/** Makes `waitForSends` wait for a submission. */
+export function trackSubmission(submission: Submission): void {
+  const result: Promise<boolean> = submission.result.finally(() =>
+    useSubmissions.setState((all) => all.filter((one) => one.result !== result), true),
+  );
+  useSubmissions.setState((all) => [...all, { ...submission, result }], true);
+}
 
 /** Returns the submission that is waiting for its files, if there is one. */
 export const useUploadingDraft = (conversation: string, mode: Mode) =>

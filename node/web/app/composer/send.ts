@@ -6,12 +6,12 @@ import { errorMessage, getConversation, getSession, sendMessage, updateConversat
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { mentionedAgents, plainText } from "./document";
-import { type Draft, getDrafts, type Mode, updateDraft } from "./drafts";
+import { type Draft, getDrafts, type MessageMode, updateDraft } from "./drafts";
 import { sendFile } from "./files";
-import { useSubmissions } from "./pending";
+import { trackSubmission } from "./pending";
 
 /** The server's limit. */
-const TEXT_MAX_BYTES = 32 << 10;
+export const TEXT_MAX_BYTES = 32 << 10;
 
 /** Replies that follow each other quickly wait for the same request, which keeps them in order. */
 const preparing = new Map<string, Promise<unknown>>();
@@ -35,20 +35,17 @@ export function prepareReply(id: string): Promise<unknown> | undefined {
  * emptied at once so that the user can keep typing. Text that was not sent is back in the draft, or in the transcript as
  * a failed message.
  */
-export function sendDraft(conversation: string, mode: Mode, body: Schemas["Text"] | undefined): void {
+export function sendDraft(conversation: string, mode: MessageMode, body: Schemas["Text"] | undefined): void {
   if (body && new Blob([body.text]).size > TEXT_MAX_BYTES) {
     toast.error(t("composer.tooLong"));
     return;
   }
   const draft = getDrafts(conversation)[mode] ?? {};
-  const result: Promise<boolean> = submit(conversation, mode, draft, body).finally(() =>
-    useSubmissions.setState((all) => all.filter((one) => one.result !== result), true),
-  );
-  const submission = { conversation, mode, text: plainText(draft.doc), hasFiles: Boolean(draft.files?.length), result };
-  useSubmissions.setState((all) => [...all, submission], true);
+  const result = submit(conversation, mode, draft, body);
+  trackSubmission({ conversation, mode, text: plainText(draft.doc), hasFiles: Boolean(draft.files?.length), result });
 }
 
-async function submit(conversation: string, mode: Mode, draft: Draft, body?: Schemas["Text"]): Promise<boolean> {
+async function submit(conversation: string, mode: MessageMode, draft: Draft, body?: Schemas["Text"]): Promise<boolean> {
   const { doc = {}, files = [] } = draft;
   updateDraft(conversation, mode, () => ({ files }));
   let isRestored = false;

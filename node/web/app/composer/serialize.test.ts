@@ -1,8 +1,8 @@
 import type { JSONContent } from "@tiptap/core";
 import { expect, test } from "vitest";
 import { fillPlaceholders } from "./canned";
-import { paragraphs } from "./document";
-import { serialize } from "./serialize";
+import { paragraphs, stagedUrl } from "./document";
+import { serialize, serializeDocument } from "./serialize";
 
 const doc = (...content: JSONContent[]) => ({ type: "doc", content });
 
@@ -40,6 +40,15 @@ test.each([
   ["a\n\n    b_c", [line(run("a", "bold")), ...paragraphs("\n    b_c")]],
 ])("drops formatting that would change the text: %j", (text, content) => {
   expect(serialize({ doc: doc(...content) })).toEqual({ media_type: "text/plain", text });
+});
+
+test("only an email embeds images", () => {
+  const content = doc(line(run("See "), { type: "image", attrs: { id: "7", name: "lid].png", bytes: 1 } }));
+  expect(serializeDocument(content)).toEqual({
+    media_type: "text/markdown",
+    text: `See ![lid .png](${stagedUrl("7")})`,
+  });
+  expect(serialize({ doc: content })?.text).toBe("See [lid].png]");
 });
 
 test("a sticker does not replace text that was edited", () => {

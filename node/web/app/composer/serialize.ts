@@ -6,10 +6,10 @@ import { MARKDOWN, RICH } from "@/conversation/body";
 import { splitLinks } from "@/conversation/links";
 import { flatten, plainText } from "./document";
 import type { Draft } from "./drafts";
-import { formatting } from "./extensions";
+import { formatting, image } from "./extensions";
 
 const backslash = Node.create({ name: "backslash", renderMarkdown: () => "\\" });
-const markdown = new MarkdownManager({ extensions: [formatting, backslash] });
+const markdown = new MarkdownManager({ extensions: [formatting, image, backslash] });
 const EMAIL = /((?<![\w.+-])[\w.+-]+@[\w-]+(?:\.[\w-]+)+)/;
 const PLAIN_NODES = ["doc", "paragraph", "text", "hardBreak", "mention"];
 
@@ -41,6 +41,7 @@ function disambiguate(node: JSONContent, index: number, siblings: JSONContent[])
 }
 
 function renderedText(token: Token): string {
+  if (token.type === "image") return "";
   const children: Token[] | undefined = "items" in token ? token.items : "tokens" in token ? token.tokens : undefined;
   if (children) return children.map(renderedText).join("");
   if (token.type === "text") return decodeHtmlEntities(token.text);
@@ -96,6 +97,15 @@ export function serialize({ doc, choices, place, verbatim }: Draft): Schemas["Te
   if (choices?.length || place || sticker || original) {
     return { media_type: RICH, text: JSON.stringify({ text, choices, place, sticker, original }) };
   }
+  // Only email can carry inline images. A draft has some if its conversation has moved to another channel.
+  return flatten(doc).some(({ type }) => type === "image")
+    ? { media_type: "text/plain", text }
+    : serializeDocument(doc);
+}
+
+/** Returns a document as Markdown, or as plain text if it has no formatting. Images have their `stagedUrl`. */
+export function serializeDocument(doc: JSONContent = { type: "doc" }): Schemas["Text"] {
+  const text = plainText(doc);
   if (!flatten(doc).some(isFormatted)) return { media_type: "text/plain", text };
   const [normalized = doc] = normalize(doc);
   const source = markdown.serialize(normalized).trim();

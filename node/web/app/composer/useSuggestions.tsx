@@ -38,7 +38,12 @@ function personalName(conversation: Conversation): string | undefined {
  * Suggests canned responses after `/`, and colleagues after `@` in a note. The editor keeps the focus and the typed
  * text, so ignoring the list costs nothing. `onKeyDown` returns whether it handled the key.
  */
-export function useSuggestions(editor: Editor, conversation: Conversation, mode: Mode) {
+export function useSuggestions(
+  editor: Editor,
+  conversation: Conversation | undefined,
+  mode: Mode,
+  { isEmail = false } = {},
+) {
   const listId = useId();
   const session = useSession();
   const agents = useDirectory().data?.agents ?? [];
@@ -57,13 +62,16 @@ export function useSuggestions(editor: Editor, conversation: Conversation, mode:
     return [...matches]
       .slice(0, MAX_SUGGESTIONS)
       .map(({ name, resource: { text: template, choices, location, sticker = {} } }) => {
-        const text = fillPlaceholders(template, { customer: personalName(conversation), agent: session.name });
+        const text = fillPlaceholders(template, {
+          customer: conversation && personalName(conversation),
+          agent: session.name,
+        });
         const insert = () => {
           const content = paragraphs(text);
           editor.commands.insertContent(
             content.flatMap((line, index) => [...(index ? [{ type: "hardBreak" }] : []), ...(line.content ?? [])]),
           );
-          if (mode !== "reply") return;
+          if (mode !== "reply" || isEmail || !conversation) return;
           const verbatim = Object.keys(sticker).length ? { text: plainText({ content }), sticker } : undefined;
           updateDraft(conversation.conversation, mode, (draft) => ({
             ...draft,

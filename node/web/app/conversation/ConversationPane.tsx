@@ -36,6 +36,8 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
 
   function onDrag(event: DragEvent) {
     if (!event.dataTransfer.types.includes("Files")) return;
+    // The email editor places dropped images in its text.
+    if (event.target instanceof Element && event.target.closest("[data-takes-files]")) return setDropping(false);
     event.preventDefault();
     setDropping(event.type === "dragover" && composer.current !== null);
     if (event.type === "drop") composer.current?.attach([...event.dataTransfer.files]);

@@ -153,6 +153,8 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         )}
         {conversation.spam ? (
           <Badge tone="danger">{t("conversation.spam.badge")}</Badge>
+        ) : conversation.quarantine ? (
+          <Badge tone="warning">{t("conversation.quarantine.badge")}</Badge>
         ) : (
           <StatusBadge status={conversation.status ?? "open"} />
         )}

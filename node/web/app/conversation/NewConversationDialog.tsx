@@ -1,15 +1,18 @@
 import { ApiError, randomId, readStored, type Schemas, writeStored } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
+import { getDrafts, updateDraft } from "@/composer/drafts";
+import { NEW_EMAIL } from "@/composer/email/compose";
+import { NewEmail } from "@/composer/email/NewEmail";
 import { SmsCount } from "@/composer/SmsCount";
 import { ContactPicker } from "@/contacts/ContactPicker";
 import { allAddresses, emailOf, PHONE_CHANNELS, phoneOf } from "@/contacts/display";
 import { type Contact, useContact } from "@/contacts/queries";
-import { api, refreshLists, storageKey, unwrap, useCan } from "@/data";
+import { api, errorMessage, refreshLists, storageKey, unwrap, useCan } from "@/data";
 import { t } from "@/i18n";
-import { Banner, ErrorState, TextField } from "@/ui";
+import { Banner, Button, Dialog, ErrorState, SkeletonRows, TextField } from "@/ui";
 import { AccountSelect, AddressField } from "./dialogs/channels";
-import { FormDialog } from "./dialogs/FormDialog";
+import { useSubmission } from "./dialogs/useSubmission";
 import { useChannelAccounts } from "./queries";
 
 interface Fields {
@@ -17,7 +20,6 @@ interface Fields {
   account?: string;
   /** Overrides the contact's address. */
   address?: string;
-  subject: string;
   text: string;
   /** Set by the first attempt and kept through edits and reloads, so that the draft is sent at most once. */
   idempotencyKey?: string;
@@ -29,7 +31,7 @@ function addressOn({ channel, email, sms }: Schemas["ChannelAccountSummary"], co
   return (allAddresses(contact).find((address) => address.channel === channel) ?? similar)?.address;
 }
 
-/** Starts an outbound conversation, optionally with a given `customer` ID. Unsent input is kept for the tab. */
+/** Starts an outbound conversation, optionally with a given `customer` ID. Unsent input is kept. */
 export function NewConversationDialog({
   isOpen,
   onOpenChange,
@@ -41,9 +43,12 @@ export function NewConversationDialog({
 }) {
   const navigate = useNavigate();
   const key = storageKey(`draft:new:${customer ?? ""}`);
-  const [fields, setFields] = useState(() => readStored<Fields>(key) ?? { customer, subject: "", text: "" });
+  const emailId = customer ? `${NEW_EMAIL}:${customer}` : NEW_EMAIL;
+  const [fields, setFields] = useState<Fields>(
+    () => readStored<Fields>(key) ?? { customer, text: "", account: getDrafts(emailId).reply?.email?.account },
+  );
   const canReadContacts = useCan("contacts:read");
-  const contact = useContact(fields.customer).data;
+  const { data: contact, isLoading } = useContact(fields.customer);
   const { data: accounts, error, refetch } = useChannelAccounts();
   const preferred = accounts?.toSorted((a, b) => Number(b.email) - Number(a.email)) ?? [];
   const account =
@@ -57,13 +62,17 @@ export function NewConversationDialog({
     setFields(next);
     writeStored(key, next.text ? next : null);
   }
+  function selectAccount(name: string) {
+    change({ account: name, address: undefined });
+    if (accounts?.some((one) => one.name === name && one.email))
+      updateDraft(emailId, "reply", (draft) => ({ ...draft, email: { ...draft.email, account: name } }));
+  }
   async function send() {
     if (!account) return;
     const body = {
       channel: account.channel,
       customer: fields.customer,
       to: { account: account.name, address: address.trim() },
-      attributes: account.email ? { subject: fields.subject.trim() } : undefined,
       message: { text: fields.text.trim() },
     };
     const { idempotencyKey = `${randomId()}-1` } = fields;
@@ -79,38 +88,52 @@ export function NewConversationDialog({
     void navigate({ href: `/conversations/${conversation?.number ?? receipt.conversation}` });
   }
 
+  const close = () => onOpenChange(false);
+  const submission = useSubmission(send, close);
+
   if (!isOpen) return null;
+  const isReady = accounts && !(isLoading && !fields.account);
+  const isMessage = isReady && account && !account.email;
+  const footer = (
+    <>
+      <Button slot="close">{t("common.cancel")}</Button>
+      <Button type="submit" variant="primary" isPending={submission.isPending} isDisabled={!fields.text.trim()}>
+        {t("composer.send.reply")}
+      </Button>
+    </>
+  );
   return (
-    <FormDialog
-      size="md"
+    <Dialog
+      isOpen
+      size="lg"
       title={t("conversation.new.title")}
-      submitLabel={t("composer.send.reply")}
-      isDisabled={!account || !fields.text.trim()}
-      onSubmit={send}
-      onClose={() => onOpenChange(false)}
+      footer={isMessage && footer}
+      onSubmit={() => isMessage && !submission.isPending && submission.mutate()}
+      onOpenChange={close}
     >
+      {!isReady && !error && <SkeletonRows count={3} />}
       {error && <ErrorState compact error={error} onRetry={refetch} />}
       {accounts?.length === 0 && <Banner>{t("conversation.new.noChannels")}</Banner>}
-      {account && (
+      {isReady && account && <AccountSelect value={account} onChange={selectAccount} />}
+      {isReady && account?.email && (
+        <NewEmail
+          id={emailId}
+          account={account.name}
+          contact={customer && customer === fields.customer ? contact : undefined}
+          onSent={close}
+        />
+      )}
+      {isMessage && (
         <>
           {canReadContacts && (
             <ContactPicker
               label={t("conversation.new.contact")}
               autoFocus={!customer}
               value={contact}
-              onChange={(next) => change({ customer: next.customer, address: undefined })}
+              onChange={(next) => change({ account: account.name, customer: next.customer, address: undefined })}
             />
           )}
-          <AccountSelect value={account} onChange={(name) => change({ account: name, address: undefined })} />
           <AddressField account={account} value={address} onChange={(value) => change({ address: value })} />
-          {account.email && (
-            <TextField
-              isRequired
-              label={t("conversation.subject.label")}
-              value={fields.subject}
-              onChange={(subject) => change({ subject })}
-            />
-          )}
           <TextField
             isRequired
             multiline
@@ -120,8 +143,9 @@ export function NewConversationDialog({
             value={fields.text}
             onChange={(text) => change({ text })}
           />
+          {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
         </>
       )}
-    </FormDialog>
+    </Dialog>
   );
 }

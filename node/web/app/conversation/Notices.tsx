@@ -1,5 +1,5 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { AlarmClock, Merge, PhoneOutgoing, Timer } from "lucide-react";
+import { AlarmClock, Merge, PhoneOutgoing, ShieldAlert, Timer } from "lucide-react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { command, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
@@ -31,13 +31,18 @@ function WrapUp({ conversation: { conversation, epoch, deadline_ms } }: { conver
 /** The circumstances that an agent should know before replying. */
 export function Notices({ conversation }: { conversation: Conversation }) {
   const { isWrappingUp } = accessTo(conversation, useSession());
-  const { snoozed_until_ms, merged_into, callback } = conversation;
+  const { snoozed_until_ms, merged_into, callback, quarantine } = conversation;
   const failing = useChannelAccounts().data?.find(
     ({ channel, state }) => channel === conversation.channel && state !== "running" && state !== "no_agents",
   );
   return (
     <div className={styles.notices}>
       {isWrappingUp && <WrapUp conversation={conversation} />}
+      {quarantine && (
+        <Banner tone="warning" icon={ShieldAlert} title={t("conversation.quarantine.reason", { reason: quarantine })}>
+          {t("conversation.quarantine.hint")}
+        </Banner>
+      )}
       {snoozed_until_ms && (
         <Banner tone="neutral" icon={AlarmClock}>
           {t("conversation.snoozedUntil", { time: formatDateTime(snoozed_until_ms) })}

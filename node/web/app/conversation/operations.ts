@@ -52,7 +52,8 @@ export async function updateWithUndo(shown: Conversation, update: ConversationUp
   if (after.assignee !== before.assignee || "assignee" in update) inverse.assignee = before.assignee ?? null;
   if (after.team !== before.team) inverse.team = before.team ?? null;
   if (update.queue) inverse.queue = before.queue;
-  toast(message, { undo: () => attempt(() => applyUpdate(after, inverse)) });
+  // Nothing can be put back into quarantine.
+  toast(message, { undo: before.quarantine ? undefined : () => attempt(() => applyUpdate(after, inverse)) });
 }
 
 /** Resolves an email or messaging conversation, with Undo. */

@@ -21,7 +21,11 @@ export function useChannelAccounts() {
 }
 
 /** Returns the canned responses or dispositions that apply to a conversation's queue. */
-export function useQueueResources<Kind extends "canned_response" | "disposition">(kind: Kind, { queue }: Conversation) {
+export function useQueueResources<Kind extends "canned_response" | "disposition">(
+  kind: Kind,
+  conversation?: Conversation,
+) {
+  const queue = conversation?.queue;
   return (
     useResources(kind).data?.filter(({ resource: { queues } }) => !queues?.length || queues.includes(queue ?? "")) ?? []
   );

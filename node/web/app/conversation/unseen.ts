@@ -7,7 +7,7 @@ import { waitForSends } from "@/composer/pending";
 import { ApiError, api, getConnection, getConversation, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
-import { toneOf } from "./transcript/rows";
+import { isInbound, isOriginalEmail } from "./transcript/rows";
 
 /** For each open transcript, the sequence number after which incoming messages are new to the user. */
 export const seenUntil = new Map<string, number>();
@@ -19,8 +19,7 @@ export const setsAside = ({ status, spam }: ConversationUpdate) => Boolean(statu
 export const affectsReplies = (update: ConversationUpdate) =>
   setsAside(update) || Boolean(update.spam || update.queue) || update.assignee !== undefined;
 
-const isIncoming = (entry: TranscriptEntry) =>
-  toneOf(entry) === "incoming" && !(entry.content.kind === "file" && entry.content.name === "mail.eml");
+const isIncoming = (entry: TranscriptEntry) => isInbound(entry) && !isOriginalEmail(entry);
 
 function hasReceived(id: string, seen: number): boolean {
   const { entries } = getConnection().transcripts.get(id);

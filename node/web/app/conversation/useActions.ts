@@ -29,7 +29,7 @@ import { waitForSends } from "@/composer/pending";
 import { command, updateConversation, useCan, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/shell/commands";
-import { copyText } from "@/ui";
+import { copyText, toast } from "@/ui";
 import { accessTo } from "./access";
 import type { DialogName } from "./dialogs/ConversationDialog";
 import { attempt, claim, downloadTranscript, resolve, supervise, updateWithUndo } from "./operations";
@@ -47,6 +47,7 @@ const PRIMARY: ActionName[] = [
   "finishWrapUp",
   "accept",
   "leave",
+  "release",
   "notSpam",
   "reopen",
   "claim",
@@ -66,7 +67,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const handles = useCan("conversations:handle");
   const accounts = useChannelAccounts().data ?? [];
   const hasDispositions = useQueueResources("disposition", current).length > 0;
-  const { conversation, number, status, live, spam, epoch, assignee } = current;
+  const { conversation, number, status, live, spam, quarantine, epoch, assignee } = current;
   const { canUpdate, canSupervise, isHost, role } = access;
   const isResolved = status === "resolved";
   const canWork = canUpdate && !isResolved;
@@ -82,6 +83,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     run: () => (typeof run === "string" ? open(run) : attempt(run)),
   });
   const reopen = () => updateConversation(conversation, { status: "open" });
+  const release = () => reopen().then(() => toast.success(t("conversation.done.released", { number })));
   const markPending = () => updateWithUndo(current, { status: "pending" }, t("conversation.done.pending", { number }));
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
   const finishWrapUp = () => command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
@@ -100,6 +102,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canUpdate &&
         isResolved &&
         !spam &&
+        !quarantine &&
         !isCall &&
         action(current.merged_into ? "unmerge" : "reopen", RotateCcw, reopen),
       canWork && status !== "open" && action(status === "snoozed" ? "unsnooze" : "markOpen", RotateCcw, reopen),
@@ -129,6 +132,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       !live && accounts.length > 0 && action("health", Activity, "health"),
     ],
     [
+      canUpdate && quarantine && action("release", ShieldCheck, release),
       canUpdate && !spam && action("spam", ShieldAlert, live && !isResolved ? "spam" : markSpam),
       canUpdate && spam && action("notSpam", ShieldCheck, reopen),
     ],

@@ -28,6 +28,16 @@ export const apiFetch = (path: string, init?: RequestInit) => http.fetch(path, i
 /** Returns the URL of a path, such as a signed file link, on a node that is up. */
 export const apiUrl = (path: string) => new URL(path, nodes.current).href;
 
+/** Posts JSON of up to 64 KiB from a page that is closing. Nobody sees the response, so the caller must check later. */
+export function postOnUnload(path: string, body: object, headers: Record<string, string>): void {
+  fetch(apiUrl(path), {
+    method: "POST",
+    keepalive: true,
+    headers: { ...headers, authorization: `Bearer ${credential.token}`, "content-type": "application/json" },
+    body: JSON.stringify(body),
+  }).catch(() => {});
+}
+
 /** Posts a file to a conversation exactly once, and returns its ID. Throws an `ApiError`. */
 export const uploadFile = (conversation: string, file: File, options?: UploadOptions) =>
   upload(http, conversation, file, options);

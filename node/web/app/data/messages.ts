@@ -68,7 +68,9 @@ function settle(id: string, result: Ack | ApiError): void {
   else save({ ...message, state: "failed", error: { code: result.code, message: result.message } });
 }
 
-function isEntryOf(message: UnsentMessage, { seq, content }: TranscriptEntry): boolean {
+type Sought = Pick<UnsentMessage, "type" | "conversation" | "body" | "afterSeq">;
+
+function isEntryOf(message: Sought, { seq, content }: TranscriptEntry): boolean {
   return (
     seq > message.afterSeq &&
     content.kind === message.type &&
@@ -78,7 +80,7 @@ function isEntryOf(message: UnsentMessage, { seq, content }: TranscriptEntry): b
 }
 
 /** Returns the sequence number of a message that was stored although its acknowledgment was lost. */
-async function findStored(message: UnsentMessage): Promise<number | undefined> {
+export async function findStored(message: Sought): Promise<number | undefined> {
   const path = { conversation: message.conversation };
   let after: number | undefined = message.afterSeq;
   while (after !== undefined) {

@@ -1,6 +1,7 @@
 import { IntlMessageFormat } from "intl-messageformat";
 import { describe, expect, test } from "vitest";
 import english from "./en";
+import { LAZY_CATALOGS } from "./index";
 import japanese from "./ja";
 
 /** The type of an ICU element that is plain text. */
@@ -33,5 +34,9 @@ describe("the Japanese catalog", () => {
 
   test.each(areas)("has the same keys and arguments in %s", (area) => {
     expect(argumentsByKey(japanese[area])).toEqual(argumentsByKey(english[area]));
+  });
+
+  test.each(Object.entries(LAZY_CATALOGS))("has the same keys and arguments in %s", async (_, { en, ja }) => {
+    expect(argumentsByKey((await ja()).default)).toEqual(argumentsByKey((await en()).default));
   });
 });

@@ -5,7 +5,14 @@ import type english from "./en";
 export const LANGUAGES = { en: "English", ja: "日本語" } as const;
 export type Language = keyof typeof LANGUAGES;
 
-type Catalog = typeof english;
+/** The areas that are left out of the first load. */
+export const LAZY_CATALOGS = {
+  email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
+  mailboxes: { en: () => import("./en/mailboxes.json"), ja: () => import("./ja/mailboxes.json") },
+};
+type Lazy = typeof LAZY_CATALOGS;
+
+type Catalog = typeof english & { [Area in keyof Lazy]: Awaited<ReturnType<Lazy[Area]["en"]>>["default"] };
 /** The name of a catalog file and a key in it, such as `inbox.view.mine`. */
 export type MessageKey = { [Area in keyof Catalog]: `${Area}.${keyof Catalog[Area] & string}` }[keyof Catalog];
 
@@ -24,12 +31,18 @@ export const locale: string =
   browserLocales.find((tag) => languageOf(tag) === language && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
 
 const { default: catalog } = await (language === "ja" ? import("./ja") : import("./en"));
-const messages = new Map(
-  Object.entries(catalog).flatMap(([area, entries]) =>
-    Object.entries<string>(entries).map(([key, message]) => [`${area}.${key}`, message] as [string, string]),
-  ),
-);
+const messages = new Map<string, string>();
 const formats = new Map<string, IntlMessageFormat>();
+
+function addMessages(area: string, entries: Record<string, string>): void {
+  for (const [key, message] of Object.entries(entries)) messages.set(`${area}.${key}`, message);
+}
+for (const [area, entries] of Object.entries(catalog)) addMessages(area, entries);
+
+/** Loads one of the `LAZY_CATALOGS`. Await it along with the code that uses its messages. */
+export async function loadCatalog(area: keyof Lazy): Promise<void> {
+  addMessages(area, (await LAZY_CATALOGS[area][language]()).default);
+}
 
 /** Returns whether the catalog has a key that was built at run time, for example from an error code. */
 export function isMessageKey(key: string): key is MessageKey {

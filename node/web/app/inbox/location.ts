@@ -24,8 +24,12 @@ export function useOpenView() {
 }
 
 /** Returns the built-in view that lists a conversation for the agent `me`. */
-export function homeView({ spam, status, assignee, agent, participants }: Conversation, me: string): string {
+export function homeView(
+  { spam, quarantine, status, assignee, agent, participants }: Conversation,
+  me: string,
+): string {
   if (spam) return "spam";
+  if (quarantine) return "quarantine";
   if (status === "resolved" || status === "snoozed") return status;
   if (assignee === me || agent === me || participants?.some((participant) => participant.agent === me)) return "mine";
   return assignee ? "all" : "unassigned";

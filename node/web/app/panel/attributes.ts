@@ -5,12 +5,15 @@ import { humanize } from "@/ui/format";
 /** Attributes that kaiwa keeps for itself, or that have their own place on the screen. */
 const TECHNICAL = new Set([
   "answer_until_ms",
+  "cc",
   "external_id",
   "in_call",
   "labelled",
-  "mail_id",
+  "mailbox",
   "model_summary",
   "on_hold",
+  "recipient",
+  "spam",
   "subject",
   "summary",
 ]);
@@ -38,7 +41,9 @@ export function visibleAttributes({
   const distinct = new Map<string, VisibleAttribute>();
   for (const [key, value] of Object.entries(attributes)) {
     const name = key.replace(/^(staff|token)\./, "");
-    if (isTechnical(name) || value === "" || (name === "automatic" && value === false)) continue;
+    if (isTechnical(name) || value === "") continue;
+    // The other values describe a single email, whose card shows them.
+    if (name === "automatic" && value !== "no-reply") continue;
     const identity = JSON.stringify([name, value]);
     if (!distinct.get(identity)?.verification?.verified)
       distinct.set(identity, { key, name, value, verification: attribute_verification?.[key] });

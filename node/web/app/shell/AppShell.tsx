@@ -1,6 +1,7 @@
 import { Outlet, useLocation } from "@tanstack/react-router";
 import { type ReactElement, useEffect } from "react";
 import { ConnectionBanner, Offers } from "@/agent";
+import { watchOutbox } from "@/composer/email/outbox";
 import { t } from "@/i18n";
 import { CommandMenu } from "@/search/CommandMenu";
 import styles from "./AppShell.module.css";
@@ -16,6 +17,7 @@ const CONVERSATION_PATH = /^\/(inbox\/[^/]+|conversations)\/[^/]+/;
 export function AppShell(): ReactElement {
   const showsConversation = useLocation({ select: ({ pathname }) => CONVERSATION_PATH.test(pathname) });
   useEffect(listenForShortcuts, []);
+  useEffect(watchOutbox, []);
   useEffect(prefetchChunks, []);
   return (
     <div className={styles.shell} data-conversation={showsConversation || undefined}>

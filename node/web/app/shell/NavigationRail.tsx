@@ -8,7 +8,7 @@ import { useCommands } from "./commands";
 import { destinationsFor, isAppPath } from "./destinations";
 
 /** The consoles are separate pages. Opening one in this tab would disconnect the agent and drop their call. */
-function openConsole(href: string) {
+export function openConsole(href: string) {
   open(withCredential(href), "_blank", "noopener");
 }
 

@@ -1,6 +1,7 @@
 import { SquarePen } from "lucide-react";
-import { lazy, useState } from "react";
+import { lazy } from "react";
 import { NotificationsButton, StatusMenu } from "@/agent";
+import { useNewConversationOpen } from "@/composer/email/compose";
 import { useCan, useDirectory, useSession } from "@/data";
 import { DemoPanel } from "@/demo/DemoPanel";
 import { t } from "@/i18n";
@@ -17,7 +18,8 @@ const NewConversationDialog = lazy(async () => ({
 }));
 
 function NewConversation() {
-  const [isOpen, setOpen] = useState(false);
+  const isOpen = useNewConversationOpen();
+  const setOpen = (open: boolean) => useNewConversationOpen.setState(open, true);
   const isWide = useMediaQuery("(min-width: 1200px)");
   const label = t("shell.newConversation");
   const run = () => setOpen(true);

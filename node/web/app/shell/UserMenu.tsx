@@ -3,6 +3,7 @@ import { Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } 
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
 import { hasDrafts } from "@/composer/drafts";
+import { useOutbox } from "@/composer/email/outbox";
 import { errorMessage, hasUnsent, signOut, useAgentState, useSession } from "@/data";
 import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
 import { Avatar, ConfirmDialog, Menu, MenuItem, MenuSection, MenuSeparator, MenuTrigger, toast } from "@/ui";
@@ -27,7 +28,7 @@ export function UserMenu() {
     Object.values(active).some(({ live, phase }) => live && phase === "assigned"),
   );
   function requestSignOut() {
-    const hasText = hasUnsent() || hasDrafts();
+    const hasText = hasUnsent() || hasDrafts() || useOutbox.getState().length > 0;
     setLosesText(hasText);
     if (hasText || isChatting) setConfirming(true);
     else signOut().catch((error) => toast.error(t("shell.signOutFailed"), { description: errorMessage(error) }));

@@ -34,25 +34,22 @@ const DESTINATIONS: Destination[] = [
   { id: "search", href: "/search", icon: Search, permissions: CONVERSATIONS, sections: ["search"], shortcut: "g s" },
   { id: "live", href: "/console", icon: Activity, permissions: ["reports:read"] },
   { id: "reports", href: "/console?page=reports", icon: ChartColumn, permissions: ["reports:read"] },
+  { id: "settings", href: "/settings/email", icon: Settings, permissions: ["settings:read"], sections: ["settings"] },
+  // The settings for these permissions are all in the admin console.
   {
     id: "settings",
     href: "/admin",
     icon: Settings,
-    permissions: [
-      "settings:read",
-      "members:read",
-      "security:write",
-      "audit:read",
-      "content:write",
-      "blocklist:write",
-      "data:erase",
-    ],
+    permissions: ["members:read", "security:write", "audit:read", "content:write", "blocklist:write", "data:erase"],
   },
 ];
 
 /** Returns the areas that a user may open, in navigation order. */
 export function destinationsFor(granted: readonly Permission[]): Destination[] {
-  return DESTINATIONS.filter(({ permissions }) => permissions.some((permission) => granted.includes(permission)));
+  const allowed = DESTINATIONS.filter(({ permissions }) =>
+    permissions.some((permission) => granted.includes(permission)),
+  );
+  return allowed.filter(({ id }, index) => id !== allowed[index - 1]?.id);
 }
 
 /** Returns the page that a user starts on. */
@@ -62,5 +59,5 @@ export function homePath(granted: readonly Permission[]): string {
 
 /** Returns whether a path is a signed-in page of this application, as opposed to a console or an API route. */
 export function isAppPath(path: string): boolean {
-  return /^\/(inbox|conversations|search|contacts|companies|account)($|[/?#])/.test(path);
+  return /^\/(inbox|conversations|search|contacts|companies|settings|account)($|[/?#])/.test(path);
 }

@@ -9,9 +9,11 @@ interface ToastOptions {
   /** Adds an Undo button. */
   undo?: () => unknown;
   action?: { label: string; run: () => unknown };
+  /** Shows the toast until this aborts, instead of for a fixed time. */
+  until?: AbortSignal;
 }
 
-interface Message extends Omit<ToastOptions, "undo"> {
+interface Message extends Omit<ToastOptions, "undo" | "until"> {
   text: string;
   tone: "neutral" | "success" | "danger";
 }
@@ -19,14 +21,16 @@ interface Message extends Omit<ToastOptions, "undo"> {
 const MAX_VISIBLE = 3;
 const queue = new Aria.UNSTABLE_ToastQueue<Message>();
 
-function show(tone: Message["tone"], text: string, { undo, action, description }: ToastOptions = {}): void {
+function show(tone: Message["tone"], text: string, { undo, action, description, until }: ToastOptions = {}): void {
   const button = undo ? { label: t("common.undo"), run: undo } : action;
   // Old toasts are closed rather than held back, or a stale Undo would reappear later.
   for (const [index, { key, content }] of [...queue.visibleToasts].entries()) {
     const isRepeat = content.text === text && content.description === description;
     if (isRepeat || index >= MAX_VISIBLE - 1) queue.close(key);
   }
-  queue.add({ tone, text, description, action: button }, { timeout: button || tone === "danger" ? 10_000 : 5000 });
+  const timeout = button || tone === "danger" ? 10_000 : 5000;
+  const key = queue.add({ tone, text, description, action: button }, until ? {} : { timeout });
+  until?.addEventListener("abort", () => queue.close(key));
 }
 
 /** Shows a message for 5 seconds, or 10 if it is an error or has a button. Hover and focus pause the timer. */

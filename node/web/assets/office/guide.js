@@ -4,7 +4,7 @@ import { deskLink } from "/web/office/agents.js";
 import { call, clusterStatus, get, newId, of, publicAddress, session } from "/web/office/api.js";
 import { form } from "/web/office/form.js";
 import { officeHours } from "/web/office/hours.js";
-import { widgetTag, widgetTrial } from "/web/office/kinds.js";
+import { emailSettings, widgetTag, widgetTrial } from "/web/office/kinds.js";
 import { button, buttons, copyable, dateOf, panel, put, quiet, select } from "/web/office/look.js";
 import { t } from "/web/office/words.js";
 import { make } from "/web/parts.js";
@@ -30,6 +30,18 @@ function questions() {
     ask(t("The address of your site, if you know it already"), "site", { type: "url", required: false, maxLength: 200 }));
 }
 
+/**
+ * Returns `{ queue }` if the guide should complete `tenant` instead of creating another one. `kaiwa start` creates a
+ * workspace without queues, and the mailbox wizard adds the queue "Support" without agents.
+ */
+async function unfinishedWorkspace(tenant) {
+  const list = async (name) => (await call("GET", `/v1/admin/tenants/${tenant}/${name}`))[name];
+  const [queue, ...others] = await list("queues");
+  if (!queue) return {};
+  if (others.length || queue.settings.name !== "Support" || (await list("rules")).length) return undefined;
+  return (await list("agents")).some(({ settings }) => settings.queues?.length) ? undefined : { queue };
+}
+
 /** Gives the agents, with their links. `idOf(prefix, name)` is the same each time. */
 async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   const minute = (time) => time.slice(0, 2) * 60 + Number(time.slice(3));
@@ -38,13 +50,16 @@ async function setUp({ company, days, from, to, queue, agents, site }, idOf) {
   if (!people.length) throw new Error(t("Name at least one agent."));
   if (days && hours.from_minute >= hours.to_minute) throw new Error(t("The hours have to end after they begin."));
   const { tenants } = await call("GET", "/v1/admin/tenants", undefined, { quiet: true });
-  // `kaiwa start` creates one workspace, with an owner and no queues.
-  if (tenants.length === 1 && !(await call("GET", `/v1/admin/tenants/${tenants[0].id}/queues`)).queues.length) idOf("ten", undefined, tenants[0].id);
+  const unfinished = tenants.length === 1 ? await unfinishedWorkspace(tenants[0].id) : undefined;
+  if (unfinished) {
+    idOf("ten", undefined, tenants[0].id);
+    idOf("que", undefined, unfinished.queue?.id);
+  }
   if (tenants.some(({ id, name }) => name === company && id !== idOf("ten"))) throw new Error(t("There is a tenant of this name."));
   session.tenant = idOf("ten");
   await call("PUT", of(""), { name: company });
   if (days) await call("PUT", of(`/calendars/${idOf("cal")}`), officeHours("office", Number(days), hours));
-  await call("PUT", of(`/queues/${idOf("que")}`), { name: queue, ...(days ? { calendar: idOf("cal"), when_closed: "wait" } : {}) });
+  await call("PUT", of(`/queues/${idOf("que")}`), { ...unfinished?.queue?.settings, name: queue, ...(days ? { calendar: idOf("cal"), when_closed: "wait" } : {}) });
   const links = [];
   const { agents: members } = await get("/agents");
   for (const name of people) {
@@ -82,7 +97,8 @@ async function firstChat({ root, signal }, [mine, ...others]) {
     panel(`2. ${t("Ask something, and answer it")}`, widgetTrial(address, WIDGET)),
     panel(`3. ${t("Put this tag on your pages:")}`, widgetTag(address, WIDGET), make("a", { href: `?page=widget&id=${WIDGET}` }, t("Its look, and the sites that may have it"))),
     others.length ? panel(`4. ${t("Send your colleagues their links")}`, quiet(t("They hold for a day. New ones are under Agents; your company's login is under Roles and login.")),
-      ...others.map(({ name, link }) => make("details", {}, make("summary", {}, name), copyable(link)))) : "");
+      ...others.map(({ name, link }) => make("details", {}, make("summary", {}, name), copyable(link)))) : "",
+    await emailSettings());
 }
 
 async function show(view) {

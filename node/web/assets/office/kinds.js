@@ -7,9 +7,10 @@
 //   columns()           more of them in its list
 //   beside(name, view)  an element beside the form; its `show(resource)`, if it has one, is called with each change. A new one has no name yet.
 //                       Its event `edit` puts `detail` into the form.
+//   above()             an element above its list and its form
 //   below()             an element below its list
 
-import { call, can, get, of, publicAddress, randomBytes, session } from "/web/office/api.js";
+import { call, can, get, isOperator, of, publicAddress, randomBytes, session } from "/web/office/api.js";
 import { BOT_KINDS } from "/web/office/bots.js";
 import { button, buttons, copyable, panel, plain, quiet, table, tabs, tiles, when } from "/web/office/look.js";
 import { label, language, t } from "/web/office/words.js";
@@ -110,6 +111,12 @@ const sending = (what) => async (name) => {
   return made;
 };
 
+/** Returns a link to the email settings. They are part of the application, which the admin listener does not serve. */
+export async function emailSettings() {
+  const href = `${isOperator ? await publicAddress() : ""}/settings/email`;
+  return panel(t("Mailboxes"), make("a", { href, target: "_blank", rel: "noopener" }, t("Connect and manage mailboxes in Settings > Email")));
+}
+
 export const KINDS = {
   widget: {
     title: t("Widgets"),
@@ -119,7 +126,7 @@ export const KINDS = {
     fresh: async () => ({ origins: [await publicAddress()] }),
     beside: widgetPreview,
   },
-  channel: { title: t("Channels"), doc: "administrators/messaging.md", columns: stateColumn("channels"), beside: sending("channels") },
+  channel: { title: t("Channels"), doc: "administrators/messaging.md", above: emailSettings, naming: { password: "secret", client_secret: "secret" }, columns: stateColumn("channels"), beside: sending("channels") },
   survey: {
     title: t("Surveys"),
     doc: "supervisors/surveys.md",

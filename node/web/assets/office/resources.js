@@ -87,8 +87,9 @@ export async function resourcePages() {
     if (!kind || !put || !canRead(kind)) return [];
     const schema = put.requestBody.content["application/json"].schema.$ref.split("/").pop();
     const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "administrators/canned-responses.md", schema, ...KINDS[kind] };
-    const show = (view) => {
+    const show = async (view) => {
       view.command(loading());
+      if (own.above) view.root.append(await own.above());
       return (view.params.id === undefined ? showAll : showOne)(view, kind, own);
     };
     return [[kind, { ...own, means: [schema], show }]];

@@ -277,6 +277,8 @@ const ja = {
 
   // ---- resources, keys, roles
   "Widgets": "ウィジェット",
+  "Mailboxes": "メールボックス",
+  "Connect and manage mailboxes in Settings > Email": "「設定 > メール」でメールボックスを接続・管理する",
   "Channels": "チャネル",
   "Surveys": "アンケート",
   "Voice lines": "電話回線",

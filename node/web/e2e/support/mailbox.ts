@@ -2,25 +2,33 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import PostalMime, { type Email } from "postal-mime";
-import { SMTPServer } from "smtp-server";
+import { SMTPServer, type SMTPServerOptions } from "smtp-server";
 import { waitFor } from "./wait";
 
-export type ReceivedEmail = Email & { recipients: string[] };
+export type ReceivedEmail = Email & { recipients: string[]; raw: Buffer };
 
 /** An SMTP server that keeps what it receives. It permanently rejects addresses that start with `bounce`. */
 export class Mailbox {
   readonly emails: ReceivedEmail[] = [];
-  readonly #smtp = new SMTPServer({
-    disabledCommands: ["AUTH", "STARTTLS"],
-    disableReverseLookup: true,
-    closeTimeout: 1,
-    onRcptTo: ({ address }, _session, done) => done(address.startsWith("bounce") ? new Error("No such user") : null),
-    onData: async (stream, { envelope }, done) => {
-      const recipients = envelope.rcptTo.map(({ address }) => address);
-      this.emails.push({ ...(await PostalMime.parse(await buffer(stream))), recipients });
-      done();
-    },
-  });
+  readonly #smtp: SMTPServer;
+
+  /** With `onAuth`, the server requires a password or an access token. */
+  constructor(onAuth?: SMTPServerOptions["onAuth"]) {
+    this.#smtp = new SMTPServer({
+      disabledCommands: onAuth ? ["STARTTLS"] : ["AUTH", "STARTTLS"],
+      authMethods: ["PLAIN", "XOAUTH2"],
+      onAuth,
+      disableReverseLookup: true,
+      closeTimeout: 1,
+      onRcptTo: ({ address }, _session, done) => done(address.startsWith("bounce") ? new Error("No such user") : null),
+      onData: async (stream, { envelope }, done) => {
+        const recipients = envelope.rcptTo.map(({ address }) => address);
+        const raw = await buffer(stream);
+        this.emails.push({ ...(await PostalMime.parse(raw)), recipients, raw });
+        done();
+      },
+    });
+  }
 
   async start() {
     // A killed node resets its connections.

@@ -59,7 +59,10 @@ async function settle() {
 
 async function audit(page: Page, onlyColors: boolean): Promise<string[]> {
   // Legacy mode avoids opening a second page for each run. Preloading would violate the Content Security Policy.
-  const axe = new AxeBuilder({ page }).setLegacyMode().options({ preload: false, resultTypes: ["violations"] });
+  // The only frames are emails, which their senders design and in which axe cannot run.
+  const axe = new AxeBuilder({ page })
+    .setLegacyMode()
+    .options({ preload: false, iframes: false, resultTypes: ["violations"] });
   if (onlyColors) axe.withRules(["color-contrast", "link-in-text-block"]);
   const { violations } = await axe.analyze();
   return violations

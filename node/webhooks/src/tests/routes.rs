@@ -2,6 +2,7 @@
 
 use policy::resources::{Webhook, id_of};
 use routing::command::Command;
+use routing::resources::CheckpointSlot;
 use serde_json::json;
 use testing::{OWN_TENANT, agent};
 
@@ -79,6 +80,7 @@ async fn replay_requeues_dead_letters_and_rewinds_to_a_cursor() {
         "read": started, "parked": { started.to_string(): { "at_ms": 5, "answer": "500" } }, "stopped": { "at_ms": 6, "answer": "410" },
     });
     let checkpoint = Command::Checkpoint {
+        slot: CheckpointSlot::Progress,
         resource: id_of::<Webhook>("crm"),
         expected: 0,
         content: stopped.to_string().into(),

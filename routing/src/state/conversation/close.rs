@@ -367,6 +367,9 @@ pub(crate) fn extend_wrap_up(
 /// Reopens a closed conversation and queues it as a new arrival. It is briefly reserved for its last agent. An
 /// asynchronous conversation goes straight back to its assignee instead.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
+    // An email that is released from quarantine is admitted like one that has just arrived.
+    let is_quarantined = d.conversation(id)?.triage().quarantine.is_some();
+    d.asynchronous |= is_quarantined;
     let row = d.conversation(id)?;
     let (Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. }) = row.stage else {
         return Err(validate::wrong_state(row, "closed"));
@@ -384,7 +387,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     // The window decides when a customer starts over. Staff can reopen a conversation of any age.
-    if (d.at_ms > until_ms || row.triage().spam) && matches!(by, Author::Customer | Author::System) {
+    if (d.at_ms > until_ms || row.triage().spam || is_quarantined) && matches!(by, Author::Customer | Author::System) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     let Some(queue) = row.queue else {
@@ -472,6 +475,10 @@ pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
         row.compact();
     }
     row.service.assignee = None;
+    if row.triage().quarantine.is_some() {
+        (row.awaiting_reply, row.customer_spoke, row.service.has_ended) = (true, true, false);
+        row.update_triage(|triage| triage.quarantine = None);
+    }
     row.update_triage(|triage| (triage.spam, triage.is_follow_up, triage.closure) = (false, false, None));
     // Invalidate commands that are still in flight from before the conversation was closed.
     d.next_epoch(id)?;

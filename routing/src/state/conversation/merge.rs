@@ -48,7 +48,8 @@ pub(crate) fn merge(
         limits::MERGED_MAX,
     )?;
     let tags = from.features().tags.clone();
-    let needs_work = from.awaiting_reply || from.in_queue() || (from.open() && !into.open());
+    let needs_work =
+        from.awaiting_reply || from.triage().quarantine.is_some() || from.in_queue() || (from.open() && !into.open());
     let link = |other: &Conversation, direction| EntryKind::Merged {
         conversation: other.id,
         number: other.tracking.number,
@@ -60,7 +61,7 @@ pub(crate) fn merge(
     status::discard(d, source)?;
     let until_ms = d.at_ms.saturating_add(limits::MERGE_FORWARD_MS);
     d.enter(source, Stage::Closed { until_ms })?
-        .update_triage(|triage| triage.merged_into = Some(target));
+        .update_triage(|triage| (triage.merged_into, triage.quarantine) = (Some(target), None));
 
     let seq = Some(d.entry(target, in_target)?);
     d.conversation_mut(target)?

@@ -11,10 +11,16 @@ use crate::state::rows::conversation::{Conversation, Stage};
 pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
     match row.stage {
         Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => {
-            d.at_ms <= until_ms && row.queue.is_some() && !row.is_call()
+            d.at_ms <= until_ms && row.queue.is_some() && !row.is_call() && row.triage().quarantine.is_none()
         }
         _ => true,
     }
+}
+
+/// Returns whether a bounce or a third party's email may put the conversation in front of an agent. This excludes spam,
+/// and conversations that were never queued, such as an unanswered campaign message.
+pub(crate) fn may_return_to_staff(row: &Conversation) -> bool {
+    row.open() || (row.entered.is_some() && row.queue.is_some() && !row.is_call() && !row.triage().spam)
 }
 
 /// Returns the conversation that receives replies to `source`. Returns `None` if `source` is not merged, or if its

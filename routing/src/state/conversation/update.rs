@@ -3,7 +3,7 @@
 use super::message::{self, AttributeSource};
 use super::{assignment, close, eviction, offer, snooze, start, status};
 use crate::channels::SUBJECT;
-use crate::command::Principal;
+use crate::command::{Author, Principal};
 use crate::event::{EntryKind, OfferOutcome, Receipt};
 use crate::helpdesk::{ConversationStatus, Editor, FieldChange, StatusChange, Update};
 use crate::ids::{AgentId, ConversationId, QueueId};
@@ -59,7 +59,8 @@ pub(crate) fn update(
         move_to(d, id, queue)?;
     }
     if let Some(spam) = update.spam.filter(|spam| *spam != before.triage().spam) {
-        d.conversation_mut(id)?.update_triage(|triage| triage.spam = spam);
+        d.conversation_mut(id)?
+            .update_triage(|triage| (triage.spam, triage.quarantine) = (spam, None));
         status::record(d, id, Some(by), FieldChange::Spam(spam))?;
     }
     let is_open = d.conversation(id)?.open();
@@ -68,6 +69,9 @@ pub(crate) fn update(
         Some(StatusChange::Resolved) if is_open => status::resolve(d, id, by)?,
         Some(StatusChange::Resolved) | None => {}
         Some(_) if is_open => {}
+        Some(_) if before.triage().quarantine.is_some() && assignee.is_none() => {
+            close::reopen(d, id, &Author::Supervisor(by.clone()))?;
+        }
         Some(_) => status::undo_or_reopen(d, id, assignee)?,
     }
     // Reopening drops an assignee who is a bot or was deleted.

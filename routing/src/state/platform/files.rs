@@ -7,7 +7,7 @@ use super::outbox::push_bounded;
 use super::upload_limits::{self, free, is_visitor};
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::files::{Blob, FileHead, StoredFile, Upload};
+use crate::files::{Blob, FileHead, FileRole, SmallFile, StoredFile, Upload};
 use crate::ids::{ConversationId, CustomerId, FileId};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -21,34 +21,75 @@ pub(crate) fn begin(
     conversation: ConversationId,
     by: &Principal,
     (name, bytes): (&str, u64),
-    private: bool,
+    role: &FileRole,
 ) -> Result<Receipt, Rejection> {
-    let author = author(d, conversation, by)?;
-    match private {
-        true => validate::staff(d, by)?,
-        false => message::may_post(d, conversation, &author)?,
-    }
-    validate::name("file name", name)?;
-    if bytes == 0 {
-        return Err(validate::invalid("file", "must not be empty"));
-    }
-    validate::within("file size in bytes", bytes, limits::FILE_MAX_BYTES)?;
-    let stored = d.stored();
-    if stored.uploads.contains_key(&file) {
-        return Err(Rejection::AlreadyExists { what: file.to_string() });
-    }
-    upload_limits::reserve(d, conversation, by, bytes)?;
     let upload = Upload {
         conversation,
         by: by.clone(),
         name: name.to_owned(),
         bytes,
-        private,
+        role: role.clone(),
         received: 0,
         at_ms: d.at_ms,
     };
+    admit(d, file, &upload)?;
     d.changes.uploads.push((file, Some(upload)));
     Ok(d.receipt())
+}
+
+pub(crate) fn store(d: &mut Draft<'_>, small: &SmallFile) -> Result<Receipt, Rejection> {
+    let (file, conversation, bytes) = (small.file, small.conversation, small.content.0.len() as u64);
+    validate::within("file size in bytes", bytes, limits::FILE_PART_MAX_BYTES as u64)?;
+    let upload = Upload {
+        conversation,
+        by: small.by.clone(),
+        name: small.name.clone(),
+        bytes,
+        role: small.role.clone(),
+        received: bytes,
+        at_ms: d.at_ms,
+    };
+    admit(d, file, &upload)?;
+    if bytes > 0 {
+        d.emit(Event::FilePart {
+            file,
+            conversation,
+            offset: 0,
+            content: small.content.clone(),
+        });
+    }
+    complete(d, file, upload, &small.media_type, small.sha256, false)
+}
+
+/// Validates a new upload and reserves room for it.
+fn admit(d: &mut Draft<'_>, file: FileId, upload: &Upload) -> Result<(), Rejection> {
+    let (conversation, by) = (upload.conversation, &upload.by);
+    let author = author(d, conversation, by)?;
+    match upload.role {
+        FileRole::Message => message::may_post(d, conversation, &author)?,
+        FileRole::Note | FileRole::Staged => validate::staff(d, by)?,
+        FileRole::EmailAttachment(_) | FileRole::EmailContent => {}
+    }
+    validate_label("file name", &upload.name, limits::FILE_NAME_MAX_BYTES)?;
+    if upload.bytes == 0 && matches!(upload.role, FileRole::Message | FileRole::Note) {
+        return Err(validate::invalid("file", "must not be empty"));
+    }
+    validate::within("file size in bytes", upload.bytes, upload.role.max_bytes())?;
+    // A redelivery must not bring back a file that staff have deleted either.
+    let was_stored = upload.role.completes_email()
+        && (d.conversation(conversation)?.delivery().email_files.contains(&file)
+            || d.stored().deleted_files.contains(&file));
+    if was_stored || d.stored().uploads.contains_key(&file) {
+        return Err(Rejection::AlreadyExists { what: file.to_string() });
+    }
+    upload_limits::reserve(d, conversation, by, upload.bytes)
+}
+
+fn validate_label(what: &str, label: &str, max_bytes: usize) -> Result<(), Rejection> {
+    if label.is_empty() {
+        return Err(validate::invalid(what, "must not be empty"));
+    }
+    validate::length(what, label.len(), max_bytes)
 }
 
 pub(crate) fn append(d: &mut Draft<'_>, file: FileId, offset: u64, content: &Blob) -> Result<Receipt, Rejection> {
@@ -90,36 +131,54 @@ pub(crate) fn finish(
     media_type: &str,
     (sha256, elsewhere): ([u8; 32], bool),
 ) -> Result<Receipt, Rejection> {
-    validate::name("media type", media_type)?;
     let upload = upload(d, file)?.clone();
-    let Upload {
-        conversation, bytes, ..
-    } = upload;
-    if upload.received != bytes {
+    if upload.received != upload.bytes {
         return Err(Rejection::WrongOffset {
-            given: bytes,
+            given: upload.bytes,
             received: upload.received,
         });
     }
-    let media_type = media_type.to_owned();
-    let by = author(d, conversation, &upload.by)?;
-    let said = EntryKind::File {
+    d.changes.uploads.push((file, None));
+    complete(d, file, upload, media_type, sha256, elsewhere)
+}
+
+/// Records a fully received file, with a transcript entry if its role has one.
+fn complete(
+    d: &mut Draft<'_>,
+    file: FileId,
+    upload: Upload,
+    media_type: &str,
+    sha256: [u8; 32],
+    elsewhere: bool,
+) -> Result<Receipt, Rejection> {
+    validate_label("media type", media_type, limits::MEDIA_TYPE_MAX_BYTES)?;
+    let (conversation, bytes, media_type) = (upload.conversation, upload.bytes, media_type.to_owned());
+    let by = match &upload.role {
+        FileRole::EmailAttachment(author) => author.clone(),
+        _ => author(d, conversation, &upload.by)?,
+    };
+    let entry = EntryKind::File {
         author: by.clone(),
         file,
         name: upload.name.clone(),
         media_type: media_type.clone(),
         bytes,
-        private: upload.private,
+        private: upload.role == FileRole::Note,
     };
-    let staff_only = !said.for_customer();
-    let receipt = match upload.private {
-        // Like a note, it is not a reply and restarts no timer.
-        true => Receipt {
-            seq: Some(d.entry(conversation, said)?),
+    let is_hidden = !entry.for_customer();
+    let receipt = match upload.role {
+        FileRole::Message => message::post(d, conversation, entry)?,
+        // These are not replies, and restart no timer.
+        FileRole::Note | FileRole::EmailAttachment(_) => Receipt {
+            seq: Some(d.entry(conversation, entry)?),
             ..d.receipt_for(conversation)
         },
-        false => message::post(d, conversation, said)?,
+        FileRole::Staged | FileRole::EmailContent => d.receipt_for(conversation),
     };
+    if upload.role.completes_email() {
+        d.conversation_mut(conversation)?
+            .update_delivery(|delivery| push_bounded(&mut delivery.email_files, file));
+    }
     if let Some(seq) = receipt.seq {
         // A file that directly follows an automatic reply by the same author is an attachment of that reply.
         let before = (seq - 1, by);
@@ -129,7 +188,6 @@ pub(crate) fn finish(
             }
         });
     }
-    d.changes.uploads.push((file, None));
     if elsewhere {
         free(d, bytes, is_visitor(&upload.by));
         d.emit(Event::FileRemoved { file, bytes });
@@ -144,9 +202,21 @@ pub(crate) fn finish(
         sha256,
         at_ms: d.at_ms,
         elsewhere,
-        staff_only,
+        staff_only: is_hidden || receipt.seq.is_none(),
+        staged: upload.role == FileRole::Staged,
     })));
     Ok(receipt)
+}
+
+/// Marks a staged file as sent. The state does not track finished files, so it relies on the proposer for `head`.
+pub(crate) fn attach(d: &mut Draft<'_>, head: &FileHead, staff_only: bool) {
+    if head.staged && !d.stored().deleted_files.contains(&head.file) {
+        d.emit(Event::File(Arc::new(FileHead {
+            staff_only,
+            staged: false,
+            ..head.clone()
+        })));
+    }
 }
 
 /// Returns the transcript author for a file uploaded by `by`. This is called again when the upload finishes, because
@@ -223,7 +293,7 @@ pub(crate) fn release(d: &mut Draft<'_>, files: &[StoredFile]) -> Result<Receipt
 /// Deletes a finished file. The state does not track finished files, so it relies on the proposer for the size.
 fn discard(d: &mut Draft<'_>, stored: StoredFile) -> Result<(), Rejection> {
     let StoredFile { file, bytes, .. } = stored;
-    validate::within("file size in bytes", bytes, limits::FILE_MAX_BYTES)?;
+    validate::within("file size in bytes", bytes, limits::EMAIL_FILE_MAX_BYTES)?;
     // Two requests, or the old and the new leader, can both find the file before either has deleted it.
     if !d.stored().deleted_files.contains(&file) && !d.changes.deleted_files.contains(&file) {
         d.changes.deleted_files.push(file);

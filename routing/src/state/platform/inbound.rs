@@ -3,25 +3,25 @@
 //! A single command both selects the conversation and adds the message. As a result, two messages from one customer
 //! create only one conversation, even if they reach different nodes at once. Redelivered messages are ignored.
 
-use super::outbox;
-use super::outbox::push_bounded;
+use super::email_threads::{self, Thread};
+use super::outbox::{self, push_bounded};
+use super::{quarantine, reply_limits};
 use crate::channels::{
-    AUTOMATIC, CAMPAIGN, ChannelAddress, DeliveryStatus, EMAIL, IN_REPLY_TO, ProviderId, RECIPIENT, SUBJECT,
-    SentMessage,
+    AUTO_REPLY, AUTOMATIC, CAMPAIGN, ChannelAddress, EMAIL, IN_REPLY_TO, ProviderId, RECIPIENT, SUBJECT,
 };
 use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
+use crate::email::{Email, SenderClaim};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, CustomerId, Seq};
-use crate::known_bugs;
 use crate::limits;
+use crate::quarantine::QuarantineReason;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{eviction, merge, message, reopening};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
-use crate::verification::SenderClaim;
 
 /// An inbound message from a channel provider.
 pub(crate) struct Received<'a> {
@@ -38,173 +38,383 @@ pub(crate) struct Received<'a> {
     pub body: &'a Body,
 }
 
-pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Received<'_>) -> Result<Receipt, Rejection> {
-    d.asynchronous = true;
-    validate::name("account", &came.from.account)?;
-    validate::body(came.body)?;
-    validate::length("address", came.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
-    let reply_to = came.claim.and_then(|claim| claim.reply_to.as_deref());
-    validate::length("address", reply_to.map_or(0, str::len), limits::ADDRESS_MAX_BYTES)?;
-    eviction::require_message(d, who.customer, came.provider)?;
-    eviction::require_thread(d, came.thread, came.provider)?;
-    let theirs: Vec<ConversationId> = d.base().conversations_of_customer(who.customer).collect();
-    let thread = came.thread.filter(|id| d.conversation(*id).is_ok());
-    let has_it = |id: &ConversationId| {
-        let row = d.conversation(*id);
-        row.is_ok_and(|row| row.delivery().received.contains(&came.provider))
-    };
-    let beside: Vec<ConversationId> = d.base().conversations_of_external(came.from).collect();
-    if let Some(id) = (theirs.iter().chain(&beside).copied().chain(thread)).find(has_it) {
-        // The message may have been passed on after a merge, and its attachments must follow it.
-        let id = reopening::merge_target(d, id)?.filter(has_it).unwrap_or(id);
-        return Ok(Receipt {
-            repeated: true,
-            ..d.receipt_for(id)
-        });
+impl Received<'_> {
+    fn email(&self) -> Option<&Email> {
+        self.claim.map(|claim| &claim.email)
     }
-    let by_program = (who.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
-    let customer = who.customer;
-    // Anyone can claim an unverified address, so it joins only a conversation whose ID it knows.
-    let is_verified = came.claim.is_none_or(|claim| claim.source.is_verified());
-    if let Some(receipt) = forward(d, thread, &who, came, by_program)? {
-        return Ok(receipt);
+
+    /// Returns whether the sender's address alone may select a conversation. Anyone can claim an unverified address,
+    /// and a form's address stands for many people.
+    fn identifies_sender(&self) -> bool {
+        self.claim.is_none_or(|claim| {
+            claim.email.source.is_verified() && claim.email.on_behalf_of.is_none() && !claim.is_shared
+        })
     }
-    let place = match thread {
-        Some(thread) => Some(thread),
-        // An email that is not a reply to one of ours is about a different topic.
-        None if !is_verified || who.attributes.contains_key(SUBJECT) => None,
-        None => last_addressed(d, &beside, &theirs, came.from),
-    };
-    if let Some((id, author)) = place.and_then(|id| Some((id, other_author(d, id, customer, came)?)))
-        && d.conversation(id)?.open()
-    {
-        let said = EntryKind::Message {
+
+    /// Returns whether the message is an out-of-office email.
+    fn is_auto_reply(&self) -> bool {
+        self.email()
+            .is_some_and(|email| email.automatic.as_deref() == Some(AUTO_REPLY))
+    }
+
+    fn entry(&self, author: &Author) -> EntryKind {
+        EntryKind::Message {
             author: author.clone(),
-            body: came.body.clone(),
-        };
-        let row = d.conversation(id)?;
-        // The customer's colleague may answer for them, and no timer would ever end the pending status.
-        let ends_pending = matches!(author, Author::ThirdParty { .. }) && row.status() == ConversationStatus::Pending;
-        if !by_program && (row.triage().snooze.is_some() || ends_pending) {
-            merge::demand_attention(d, id)?;
+            body: self.body.clone(),
         }
-        let receipt = message::post(d, id, said)?;
-        record_inbound(d, id, came, (customer, author), receipt.seq, by_program)?;
-        return Ok(receipt);
     }
+
+    fn third_party(&self) -> Author {
+        Author::ThirdParty {
+            address: self.from.address.to_string(),
+        }
+    }
+}
+
+/// Where and under which author a message was added.
+struct Posted {
+    thread: Thread,
+    seq: Seq,
+    author: Author,
+}
+
+/// Adds an inbound message to its conversation. The receipt has the message's sequence number. For a redelivery, it
+/// has one only if the message is an email that the same mailbox stored.
+pub(crate) fn receive(
+    d: &mut Draft<'_>,
+    new: NewConversation<'_>,
+    inbound: &Received<'_>,
+) -> Result<Receipt, Rejection> {
+    d.asynchronous = true;
+    validate::name("account", &inbound.from.account)?;
+    validate::body(inbound.body)?;
+    validate::length("address", inbound.from.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    let repeated = |id, seq| Receipt {
+        repeated: true,
+        seq,
+        ..d.receipt_for(id)
+    };
+    let thread = match inbound.claim {
+        Some(claim) => {
+            claim.email.validate()?;
+            if let Some(known) = email_threads::duplicate(d, &inbound.from.account, inbound.provider) {
+                return Ok(repeated(known.conversation, Some(known.seq)));
+            }
+            match claim.quarantine {
+                // A reply that knows its thread outweighs a spam verdict.
+                None | Some(QuarantineReason::Spam | QuarantineReason::AutoReply) => {
+                    email_threads::find(d, inbound.from, &claim.email, inbound.provider, inbound.thread)?
+                }
+                Some(_) => None,
+            }
+        }
+        None => {
+            eviction::require_thread(d, inbound.thread, inbound.provider)?;
+            inbound.thread.map(Thread::main)
+        }
+    };
+    let thread = thread.filter(|thread| d.conversation(thread.conversation).is_ok());
+    let replied_to = thread.map(|thread| thread.conversation);
+    if let Some(id) = find_duplicate(d, new.customer, inbound, replied_to)? {
+        return Ok(repeated(id, None));
+    }
+    let (customer, is_automatic) = (new.customer, is_automatic(&new));
+    let posted = if let Some(posted) = join_side(d, thread, inbound)? {
+        posted
+    } else if let Some(posted) = forward(d, replied_to, &new, inbound)? {
+        posted
+    } else if let Some(posted) = join_as_other(d, replied_to, &new, inbound)? {
+        posted
+    } else {
+        post_as_customer(d, replied_to, new, inbound)?
+    };
+    record_inbound(d, &posted, inbound, customer, is_automatic)?;
+    Ok(Receipt {
+        seq: Some(posted.seq),
+        ..d.receipt_for(posted.thread.conversation)
+    })
+}
+
+/// Returns whether greetings and bots must not answer the message.
+fn is_automatic(new: &NewConversation<'_>) -> bool {
+    new.attributes
+        .get(AUTOMATIC)
+        .is_some_and(|reason| *reason != Value::Bool(false))
+}
+
+/// Returns whether a third party's message should end a snooze. An email from a supplier's ticket system should.
+fn needs_attention(new: &NewConversation<'_>, inbound: &Received<'_>) -> bool {
+    match inbound.claim {
+        Some(_) => !inbound.is_auto_reply(),
+        None => !is_automatic(new),
+    }
+}
+
+/// Returns whether the message is an email, and the conversation is answered from a different account.
+fn is_other_mailbox(row: &Conversation, inbound: &Received<'_>) -> bool {
+    inbound.claim.is_some()
+        && row
+            .delivery()
+            .reach
+            .as_ref()
+            .is_some_and(|reach| reach.account != inbound.from.account)
+}
+
+/// Returns the conversation that already has the message. An email to two mailboxes starts a conversation in each, but
+/// a reply to both joins its thread once.
+fn find_duplicate(
+    d: &Draft<'_>,
+    customer: &CustomerId,
+    inbound: &Received<'_>,
+    thread: Option<ConversationId>,
+) -> Result<Option<ConversationId>, Rejection> {
+    eviction::require_message(d, customer, inbound.provider)?;
+    let has_message = |id: &ConversationId| {
+        d.conversation(*id)
+            .is_ok_and(|row| row.delivery().received.contains(&inbound.provider))
+    };
+    let mut candidates = (d.base().conversations_of_customer(customer))
+        .filter(|id| d.conversation(*id).is_ok_and(|row| !is_other_mailbox(row, inbound)))
+        .chain(d.base().conversations_of_external(inbound.from))
+        .chain(thread);
+    let Some(id) = candidates.find(has_message) else {
+        return Ok(None);
+    };
+    // The message may have been passed on after a merge, and its attachments must follow it.
+    Ok(Some(reopening::merge_target(d, id)?.filter(has_message).unwrap_or(id)))
+}
+
+/// Posts the message. An out-of-office email is only stored: it reopens nothing and starts no timer.
+fn post(d: &mut Draft<'_>, id: ConversationId, inbound: &Received<'_>, author: Author) -> Result<Posted, Rejection> {
+    let entry = inbound.entry(&author);
+    let row = d.conversation(id)?;
+    let ends_campaign = inbound.is_opt_out && !row.open() && row.attributes.contains_key(CAMPAIGN);
+    let seq = match inbound.is_auto_reply() || ends_campaign {
+        true => d.entry(id, entry)?,
+        false => message::post(d, id, entry)?.seq.ok_or(Rejection::NothingOutstanding)?,
+    };
+    Ok(Posted {
+        thread: Thread::main(id),
+        seq,
+        author,
+    })
+}
+
+/// Adds an email to a side conversation, where only staff see it, whoever sent it. Every email from an external
+/// participant belongs to one. Returns `None` for any other message.
+fn join_side(d: &mut Draft<'_>, thread: Option<Thread>, inbound: &Received<'_>) -> Result<Option<Posted>, Rejection> {
+    let Some(mut thread) = thread.filter(|_| inbound.claim.is_some()) else {
+        return Ok(None);
+    };
+    let (id, row) = (thread.conversation, d.conversation(thread.conversation)?);
+    let participant = row
+        .features()
+        .external_participants
+        .iter()
+        .find(|one| one.reach == *inbound.from);
+    thread.side = thread.side.or(participant.map(|participant| participant.since));
+    if thread.side.is_none() || !reopening::may_return_to_staff(row) {
+        return Ok(None);
+    }
+    if !inbound.is_auto_reply() && row.status() != ConversationStatus::Open {
+        merge::demand_attention(d, id)?;
+    }
+    Ok(Some(Posted {
+        thread,
+        ..post(d, id, inbound, inbound.third_party())?
+    }))
+}
+
+/// Adds the message of an external participant or a third party. Returns `None` if the sender is neither, or if the
+/// conversation has ended for them.
+fn join_as_other(
+    d: &mut Draft<'_>,
+    thread: Option<ConversationId>,
+    new: &NewConversation<'_>,
+    inbound: &Received<'_>,
+) -> Result<Option<Posted>, Rejection> {
+    // An email that is not a reply is about a different topic.
+    let has_topic = inbound.claim.is_some() || new.attributes.contains_key(SUBJECT);
+    let id = match thread {
+        None if !has_topic => last_addressed(d, new.customer, inbound.from),
+        thread => thread,
+    };
+    let Some((id, author)) = id.and_then(|id| Some((id, other_author(d, id, new.customer, inbound)?))) else {
+        return Ok(None);
+    };
+    let row = d.conversation(id)?;
+    let may_reopen = inbound.claim.is_some()
+        && !row.is_live()
+        && reopening::may_continue(d, row)
+        && reopening::may_return_to_staff(row);
+    if !row.open() && !may_reopen {
+        return Ok(None);
+    }
+    // The customer's colleague may answer for them, and no timer would ever end the pending status.
+    let ends_pending = matches!(author, Author::ThirdParty { .. }) && row.status() == ConversationStatus::Pending;
+    if needs_attention(new, inbound) && (row.triage().snooze.is_some() || ends_pending || !row.open()) {
+        merge::demand_attention(d, id)?;
+    }
+    post(d, id, inbound, author).map(Some)
+}
+
+/// Adds the message to one of the sender's own conversations, or starts one.
+fn post_as_customer(
+    d: &mut Draft<'_>,
+    thread: Option<ConversationId>,
+    new: NewConversation<'_>,
+    inbound: &Received<'_>,
+) -> Result<Posted, Rejection> {
+    let customer = new.customer;
     // Only its customer continues a conversation. Anyone else gets one of their own, which refers to it.
     let is_own = |id: &ConversationId| {
-        external_author(d, *id, came.from).is_none()
+        external_author(d, *id, inbound.from).is_none()
             && d.conversation(*id)
-                .is_ok_and(|row| is_from_customer(row, customer, came))
+                .is_ok_and(|row| is_from_customer(row, customer, inbound))
     };
-    let answered = thread.filter(|id| !is_own(id) && external_author(d, *id, came.from).is_none());
+    let answered = thread.filter(|id| !is_own(id) && external_author(d, *id, inbound.from).is_none());
     let answered = answered.map(|id| Value::Text(id.to_string()));
-    let thread = thread.filter(is_own);
-    let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| reopening::may_continue(d, row));
-    let is_last = |id: &&ConversationId| {
-        let row = d.conversation(**id);
-        row.is_ok_and(|row| {
-            let is_about_it = match &answered {
-                Some(answered) => row.attributes.get(IN_REPLY_TO) == Some(answered),
-                None => is_verified && has_same_subject(row, &who),
-            };
-            *row.channel == *who.channel && (row.open() || came.continues_recent) && is_about_it
-        }) && continues_recent(id)
+    let may_continue = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| reopening::may_continue(d, row));
+    let place = match thread.filter(is_own).filter(may_continue) {
+        None if inbound.claim.is_none_or(|claim| claim.quarantine.is_none()) => {
+            by_topic(d, &new, inbound, answered.as_ref())?
+        }
+        thread => thread,
     };
-    let on_channel = |id: &&ConversationId| {
-        let row = d.conversation(**id);
-        row.is_ok_and(|row| row.open() && *row.channel == *who.channel)
-    };
-    let thread = thread.filter(continues_recent);
-    let last = theirs.iter().rev().find(is_last).copied();
-    if thread.is_none() && came.continues_recent {
-        let evicted = last_evicted(d, &who, answered.as_ref(), is_verified);
-        eviction::require(d, evicted.filter(|id| Some(*id) > last))?;
-    }
-    let place = thread
-        .or(last)
-        // If the customer is at the conversation limit, append to an open conversation instead of rejecting the
-        // message.
-        .or_else(|| {
-            let is_full = start::check_customer_limits(d, &who).is_err();
-            theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
-        });
     // Without a thread, another customer's message may be about anything, and needs an answer of its own.
     let target = place.map(|id| reopening::merge_target(d, id)).transpose()?.flatten();
     if target.as_ref().is_some_and(is_own)
-        && let Some(receipt) = forward(d, place, &who, came, by_program)?
+        && let Some(posted) = forward(d, place, &new, inbound)?
     {
-        return Ok(receipt);
+        return Ok(posted);
     }
-    let is_automatic = place.is_some() && by_program;
-    let receipt = match place {
+    // Never switch to an automated sender's address.
+    let keeps_address = place.is_some() && is_automatic(&new);
+    let posted = match place {
         Some(id) => {
             // Set the message's attributes, such as its subject and whether it is automated, before an agent or bot
             // sees it.
             let keeps_subject = d.conversation(id)?.triage().original_topic.is_some();
-            let said = who
-                .attributes
-                .iter()
-                .filter(|(name, _)| !(keeps_subject && *name == SUBJECT));
-            let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
+            let applies =
+                |name: &str| name == AUTOMATIC || !(inbound.is_auto_reply() || (keeps_subject && name == SUBJECT));
+            let changes = new.attributes.iter().filter(|(name, _)| applies(name));
+            let changes = changes
+                .map(|(name, value)| (name.clone(), Some(value.clone())))
+                .collect();
             // If the attributes exceed a limit, drop them but still accept the message.
-            _ = message::update_attributes(d, id, &said, message::AttributeSource::Client);
-            let said = EntryKind::Message {
-                author: Author::Customer,
-                body: came.body.clone(),
-            };
-            let row = d.conversation(id)?;
-            match came.is_opt_out && !row.open() && row.attributes.contains_key(CAMPAIGN) {
-                true => Receipt {
-                    seq: Some(d.entry(id, said)?),
-                    ..d.receipt_for(id)
-                },
-                false => message::post(d, id, said)?,
-            }
+            _ = message::update_attributes(d, id, &changes, message::AttributeSource::Client);
+            post(d, id, inbound, Author::Customer)?
         }
-        None => {
-            start::validate_new_conversation(d, &who)?;
-            if let Some(source) = came.thread {
-                // A reply usually quotes the conversation that it could not join.
-                let conversation = who.id;
-                d.emit(Event::Derived { source, conversation });
-            }
-            start::begin(d, who, Some(came.body))?
-        }
+        None => begin(d, new, inbound, answered)?,
     };
-    let id = receipt.conversation.ok_or(Rejection::NothingOutstanding)?;
-    if place.is_none() && answered.is_some() {
-        let link = [(IN_REPLY_TO.to_owned(), answered)].into();
-        message::update_attributes(d, id, &link, message::AttributeSource::Automation)?;
-    }
-    // `Reply-To` applies only to the conversations of the contact that was created for it, so it cannot divert others.
-    let is_theirs = *d.conversation(id)?.customer == *customer;
-    let sender = match reply_to.filter(|_| is_theirs) {
-        Some(address) => ChannelAddress {
-            account: came.from.account.clone(),
-            address: address.into(),
-        },
-        None => came.from.clone(),
-    };
-    // Never switch to an automated sender's address.
-    let reach = (!is_automatic).then_some(sender);
-    let at_ms = d.at_ms;
-    d.conversation_mut(id)?.update_delivery(|delivery| {
+    let id = posted.thread.conversation;
+    let reach = (!keeps_address).then_some(reply_address(d, d.conversation(id)?, customer, inbound));
+    let (at_ms, row) = (d.at_ms, d.conversation_mut(id)?);
+    // A quarantined conversation cannot be continued, so it needs no tombstone.
+    let last_message_ms = if row.triage().quarantine.is_some() { 0 } else { at_ms };
+    row.update_delivery(|delivery| {
         delivery.reach = reach.or(delivery.reach.take());
-        delivery.last_message_ms = at_ms;
+        delivery.last_message_ms = last_message_ms;
     });
-    record_inbound(d, id, came, (customer, Author::Customer), receipt.seq, by_program)?;
-    Ok(receipt)
+    Ok(posted)
+}
+
+/// Returns where the answers to a customer's message go.
+fn reply_address(d: &Draft<'_>, row: &Conversation, customer: &CustomerId, inbound: &Received<'_>) -> ChannelAddress {
+    let mut reach = inbound.from.clone();
+    // `Reply-To` applies only to the conversations of the contact that was created for it, so it cannot divert others.
+    if let Some(address) = inbound.email().and_then(Email::requester_address)
+        && *row.customer == *customer
+    {
+        reach.address = address.into();
+    }
+    // Copying a second mailbox does not move the conversation there.
+    let current = row.delivery().reach.clone().filter(|current| {
+        inbound.claim.is_some()
+            && current.address == reach.address
+            && d.resource(&outbox::account_of(current)).is_some()
+    });
+    current.unwrap_or(reach)
+}
+
+/// Returns the customer's conversation for a message that names none of theirs. `answered` is the ID of somebody else's
+/// conversation that the message replies to.
+fn by_topic(
+    d: &Draft<'_>,
+    new: &NewConversation<'_>,
+    inbound: &Received<'_>,
+    answered: Option<&Value>,
+) -> Result<Option<ConversationId>, Rejection> {
+    let rows = d
+        .base()
+        .conversations_of_customer(new.customer)
+        .filter_map(|id| d.conversation(id).ok());
+    let rows: Vec<&Conversation> = rows
+        .filter(|row| *row.channel == *new.channel && !is_other_mailbox(row, inbound))
+        .collect();
+    let last = rows.iter().rfind(|row| {
+        let is_about_it = match answered {
+            Some(_) => row.attributes.get(IN_REPLY_TO) == answered,
+            None => inbound.identifies_sender() && has_same_subject(row, new),
+        };
+        is_about_it && (row.open() || inbound.continues_recent) && reopening::may_continue(d, row)
+    });
+    let last = last.map(|row| row.id);
+    if inbound.continues_recent {
+        let evicted = last_evicted(d, new, answered, inbound.identifies_sender());
+        eviction::require(d, evicted.filter(|id| Some(*id) > last))?;
+    }
+    // At the customer's conversation limit, append instead of rejecting the message. Email has the quarantine for this.
+    if last.is_none() && inbound.claim.is_none() && start::check_customer_limits(d, new).is_err() {
+        return Ok(rows.iter().rfind(|row| row.open()).map(|row| row.id));
+    }
+    Ok(last)
+}
+
+/// Starts a conversation with the message, in its queue or in quarantine.
+fn begin(
+    d: &mut Draft<'_>,
+    new: NewConversation<'_>,
+    inbound: &Received<'_>,
+    answered: Option<Value>,
+) -> Result<Posted, Rejection> {
+    start::validate_new_conversation(d, &new)?;
+    let conversation = new.id;
+    if let Some(source) = inbound.thread {
+        // A reply usually quotes the conversation that it could not join.
+        d.emit(Event::Derived { source, conversation });
+    }
+    let seq = match inbound.claim.and_then(|claim| quarantine::reason(d, &new, claim)) {
+        Some(reason) => quarantine::begin(d, &new, inbound.body, reason)?,
+        None => {
+            start::begin(d, new, Some(inbound.body))?;
+            // The receipt of an offline message names a later entry.
+            let seq = d.changes.events.iter().find_map(|event| {
+                let Event::Entry(entry) = event else { return None };
+                matches!(entry.kind, EntryKind::Message { ref author, .. } if *author != Author::System)
+                    .then_some(entry.seq)
+            });
+            seq.ok_or(Rejection::NothingOutstanding)?
+        }
+    };
+    if answered.is_some() {
+        let link = [(IN_REPLY_TO.to_owned(), answered)].into();
+        message::update_attributes(d, conversation, &link, message::AttributeSource::Automation)?;
+    }
+    Ok(Posted {
+        thread: Thread::main(conversation),
+        seq,
+        author: Author::Customer,
+    })
 }
 
 /// Returns whether a message has the conversation's subject, or the one that it had before staff edited it.
-fn has_same_subject(row: &Conversation, who: &NewConversation<'_>) -> bool {
-    let subject = who.attributes.get(SUBJECT);
+fn has_same_subject(row: &Conversation, new: &NewConversation<'_>) -> bool {
+    let subject = new.attributes.get(SUBJECT);
     // Messaging services have no subjects, so one that the conversation got elsewhere does not tell topics apart.
-    (subject.is_none() && who.channel.0 != EMAIL)
+    (subject.is_none() && new.channel.0 != EMAIL)
         || subject == row.attributes.get(SUBJECT)
-        || row.triage().original_topic == Some(eviction::topic(who.channel, subject))
+        || row.triage().original_topic == Some(eviction::topic(new.channel, subject))
 }
 
 /// Passes a reply to the merged conversation `source` on to its target. Returns `None` if there is no such target.
@@ -213,55 +423,47 @@ fn has_same_subject(row: &Conversation, who: &NewConversation<'_>) -> bool {
 fn forward(
     d: &mut Draft<'_>,
     source: Option<ConversationId>,
-    who: &NewConversation<'_>,
-    came: &Received<'_>,
-    by_program: bool,
-) -> Result<Option<Receipt>, Rejection> {
+    new: &NewConversation<'_>,
+    inbound: &Received<'_>,
+) -> Result<Option<Posted>, Rejection> {
     let Some(source) = source else { return Ok(None) };
     let Some(target) = reopening::merge_target(d, source)? else {
         return Ok(None);
     };
-    let author = if is_from_customer(d.conversation(target)?, who.customer, came) {
-        if !by_program {
+    let author = if is_from_customer(d.conversation(target)?, new.customer, inbound) {
+        if !is_automatic(new) {
             // A customer who writes by email may no longer be reading the chat.
             d.conversation_mut(target)?
-                .update_delivery(|delivery| _ = delivery.reach.get_or_insert_with(|| came.from.clone()));
+                .update_delivery(|delivery| _ = delivery.reach.get_or_insert_with(|| inbound.from.clone()));
         }
         // This attribute prevents mail loops. As for any reply, exceeding a limit does not reject the message.
-        let automatic = [(AUTOMATIC.to_owned(), who.attributes.get(AUTOMATIC).cloned())].into();
+        let automatic = [(AUTOMATIC.to_owned(), new.attributes.get(AUTOMATIC).cloned())].into();
         _ = message::update_attributes(d, target, &automatic, message::AttributeSource::Client);
         Author::Customer
     } else {
-        // An automatic reply does not end a snooze, but only an open conversation can store it.
-        if !by_program || !d.conversation(target)?.open() {
+        // An automatic message does not end a snooze, but `post` needs an open conversation for it.
+        if needs_attention(new, inbound) || !(inbound.is_auto_reply() || d.conversation(target)?.open()) {
             merge::demand_attention(d, target)?;
         }
-        Author::ThirdParty {
-            address: came.from.address.to_string(),
-        }
+        inbound.third_party()
     };
-    let said = EntryKind::Message {
-        author: author.clone(),
-        body: came.body.clone(),
-    };
-    let receipt = message::post(d, target, said)?;
-    record_inbound(d, target, came, (who.customer, author), receipt.seq, by_program)?;
+    let posted = post(d, target, inbound, author)?;
     // A redelivery finds the source first.
     d.conversation_mut(source)?
-        .update_delivery(|delivery| push_bounded(&mut delivery.received, came.provider));
-    Ok(Some(receipt))
+        .update_delivery(|delivery| push_bounded(&mut delivery.received, inbound.provider));
+    Ok(Some(posted))
 }
 
 /// Returns the customer's newest evicted conversation that their message may reopen. `answered` is the ID of somebody
 /// else's conversation that the message replies to.
 fn last_evicted(
     d: &Draft<'_>,
-    who: &NewConversation<'_>,
+    new: &NewConversation<'_>,
     answered: Option<&Value>,
     is_verified: bool,
 ) -> Option<ConversationId> {
-    let topic = eviction::topic(who.channel, answered.or(who.attributes.get(SUBJECT)));
-    let mut theirs = d.base().tombstones_of(who.customer, d.at_ms).into_iter();
+    let topic = eviction::topic(new.channel, answered.or(new.attributes.get(SUBJECT)));
+    let mut theirs = d.base().tombstones_of(new.customer, d.at_ms).into_iter();
     let found = theirs.rfind(|(_, tombstone)| {
         let is_about_it = match answered {
             Some(_) => tombstone.in_reply_to == topic,
@@ -272,36 +474,41 @@ fn last_evicted(
     found.map(|(id, _)| id)
 }
 
-/// Records the provider's message ID for deduplication, and who sent the message `seq`. Marks the message as an
-/// automatic reply if `by_program` is set.
+/// Records the provider's message ID for deduplication, the sender, and the headers of an email.
 fn record_inbound(
     d: &mut Draft<'_>,
-    id: ConversationId,
-    came: &Received<'_>,
-    (sender, author): (&CustomerId, Author),
-    seq: Option<Seq>,
-    by_program: bool,
+    posted: &Posted,
+    inbound: &Received<'_>,
+    sender: &CustomerId,
+    is_automatic: bool,
 ) -> Result<(), Rejection> {
-    let mut entries = Vec::from_iter(seq);
-    if let (Some(of), Some(claim)) = (seq, came.claim) {
-        let entry = EntryKind::Sender {
-            of,
-            address: came.from.address.to_string(),
-            source: claim.source,
-            reply_to: claim.reply_to.clone(),
-        };
-        // The attachments of an automatic reply are recognized by following its last entry.
-        entries.push(d.entry(id, entry)?);
+    let (id, of, author) = (posted.thread.conversation, posted.seq, &posted.author);
+    if let Some(email) = inbound.email() {
+        let email = Box::new(Email {
+            side: posted.thread.side,
+            ..email.clone()
+        });
+        email_threads::remember(d, inbound.from, &email, inbound.provider, id, of);
+        d.entry(id, EntryKind::Email { of, email })?;
     }
-    let is_other = *d.conversation(id)?.customer != *sender;
-    d.conversation_mut(id)?.update_delivery(|delivery| {
-        push_bounded(&mut delivery.received, came.provider);
-        for seq in entries.into_iter().filter(|_| by_program) {
+    let email_sender = inbound
+        .claim
+        .map(|_| reply_limits::sender_key(d, &inbound.from.address));
+    let row = d.conversation_mut(id)?;
+    let is_other = *row.customer != *sender;
+    // The attachments of an automatic reply are recognized by following its last entry.
+    let entries = [Some(of), inbound.claim.map(|_| row.last_seq)];
+    row.update_delivery(|delivery| {
+        push_bounded(&mut delivery.received, inbound.provider);
+        for seq in entries.into_iter().flatten().filter(|_| is_automatic) {
             push_bounded(&mut delivery.automatic_replies, (seq, author.clone()));
+        }
+        if *author == Author::Customer {
+            delivery.email_sender = email_sender;
         }
         if is_other {
             delivery.senders.retain(|(known, _)| known != sender);
-            push_bounded(&mut delivery.senders, (sender.clone(), author));
+            push_bounded(&mut delivery.senders, (sender.clone(), author.clone()));
         }
     });
     Ok(())
@@ -309,20 +516,15 @@ fn record_inbound(
 
 /// Returns the most recently active open conversation that involves the address `from`, either as the customer or as an
 /// external participant.
-fn last_addressed(
-    d: &Draft<'_>,
-    beside: &[ConversationId],
-    theirs: &[ConversationId],
-    from: &ChannelAddress,
-) -> Option<ConversationId> {
-    let own = |id: &&ConversationId| {
-        d.conversation(**id)
+fn last_addressed(d: &Draft<'_>, customer: &CustomerId, from: &ChannelAddress) -> Option<ConversationId> {
+    let is_reached = |id: &ConversationId| {
+        d.conversation(*id)
             .is_ok_and(|row| row.delivery().reach.as_ref() == Some(from))
     };
-    let all = beside.iter().chain(theirs.iter().filter(own));
-    let open = all.filter_map(|id| {
-        let row = d.conversation(*id).ok()?;
-        row.open().then_some((row.delivery().last_message_ms, *id))
+    let own = d.base().conversations_of_customer(customer).filter(is_reached);
+    let open = d.base().conversations_of_external(from).chain(own).filter_map(|id| {
+        let row = d.conversation(id).ok()?;
+        row.open().then_some((row.delivery().last_message_ms, id))
     });
     open.max().map(|(_, id)| id)
 }
@@ -336,139 +538,46 @@ fn external_author(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> 
 }
 
 /// Returns the author to record if the sender writes into the conversation as someone other than its customer.
-fn other_author(d: &Draft<'_>, id: ConversationId, customer: &CustomerId, came: &Received<'_>) -> Option<Author> {
+fn other_author(d: &Draft<'_>, id: ConversationId, customer: &CustomerId, inbound: &Received<'_>) -> Option<Author> {
     let row = d.conversation(id).ok()?;
     // The owner of an address that was merely typed is not a bystander. They were written to, and need an answer that
     // whoever typed it cannot read, so they get a conversation of their own.
-    let was_addressed = row.delivery().reach.as_ref() == Some(came.from) || holds_address(row, EMAIL, came);
-    let is_third_party = !was_addressed && !is_from_customer(row, customer, came);
-    let third_party = is_third_party.then(|| Author::ThirdParty {
-        address: came.from.address.to_string(),
-    });
-    external_author(d, id, came.from).or(third_party)
+    let was_addressed = is_reply_address(row, inbound) || holds_address(row, EMAIL, inbound);
+    let is_third_party = !was_addressed && !is_from_customer(row, customer, inbound);
+    let third_party = is_third_party.then(|| inbound.third_party());
+    external_author(d, id, inbound.from).or(third_party)
 }
 
 /// Returns whether the sender's address is that of the conversation's customer.
 ///
 /// Whoever holds the customer's token reads the conversation. Unless no token can exist, something other than the
 /// customer's own word must therefore tie the address to them.
-fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
-    let owner = came.claim.and_then(|claim| claim.owner.as_ref());
+fn is_from_customer(row: &Conversation, customer: &CustomerId, inbound: &Received<'_>) -> bool {
+    let owner = inbound.claim.and_then(|claim| claim.owner.as_ref());
     let is_verified_as = |prefix: &str| {
         let name = format!("{prefix}{EMAIL}");
-        holds_address(row, &name, came) && !row.features().automated_attributes.contains(&name)
+        holds_address(row, &name, inbound) && !row.features().automated_attributes.contains(&name)
     };
     *row.customer == *customer
         || owner == Some(&*row.customer)
-        || (row.customer.is_address() && row.delivery().reach.as_ref() == Some(came.from))
-        || holds_address(row, RECIPIENT, came)
+        || (row.customer.is_address() && is_reply_address(row, inbound))
+        || holds_address(row, RECIPIENT, inbound)
         || is_verified_as(TOKEN_ATTRIBUTES)
         || is_verified_as(STAFF_ATTRIBUTES)
 }
 
+/// Returns whether the conversation is answered at the sender's address. An email may arrive at any mailbox.
+fn is_reply_address(row: &Conversation, inbound: &Received<'_>) -> bool {
+    let reach = row.delivery().reach.as_ref();
+    reach.is_some_and(|reach| {
+        reach == inbound.from || (inbound.claim.is_some() && reach.address == inbound.from.address)
+    })
+}
+
 /// Returns whether the conversation's attribute `name` is the sender's address.
-fn holds_address(row: &Conversation, name: &str, came: &Received<'_>) -> bool {
+fn holds_address(row: &Conversation, name: &str, inbound: &Received<'_>) -> bool {
     let value = row.attributes.get(name);
-    matches!(value, Some(Value::Text(address)) if address.trim().eq_ignore_ascii_case(&came.from.address))
-}
-
-/// Records the delivery status of an outbound message. The status can arrive before the provider has returned the
-/// message's ID, in which case it is saved and applied later.
-pub(crate) fn update_delivery_status(
-    d: &mut Draft<'_>,
-    sent: &SentMessage,
-    status: &DeliveryStatus,
-) -> Result<Receipt, Rejection> {
-    if let DeliveryStatus::Failed(why) | DeliveryStatus::Missed(why) = status {
-        validate::length("reason", why.len(), limits::REMARK_MAX_BYTES)?;
-    }
-    match (find(d, sent), sent) {
-        (Some((id, seq)), _) => apply_delivery_status(d, id, seq, status),
-        (None, SentMessage::ByProviderId { customer, id }) => {
-            eviction::require_message(d, customer, *id)?;
-            let theirs = d.base().conversations_of_customer(customer);
-            let reached = theirs.filter(|one| d.conversation(*one).is_ok_and(|row| row.delivery().reach.is_some()));
-            let last = reached.last().ok_or(Rejection::NothingOutstanding)?;
-            let early = (*id, status.clone());
-            d.conversation_mut(last)?
-                .update_delivery(|delivery| push_bounded(&mut delivery.early, early));
-            Ok(d.receipt_for(last))
-        }
-        (None, SentMessage::Entry { conversation, .. }) => {
-            let may_be_stored = d.conversation(*conversation).is_err() && !d.base().keys().is_erased(*conversation);
-            eviction::require(d, may_be_stored.then_some(*conversation))?;
-            Err(Rejection::NothingOutstanding)
-        }
-    }
-}
-
-fn apply_delivery_status(
-    d: &mut Draft<'_>,
-    id: ConversationId,
-    seq: Seq,
-    status: &DeliveryStatus,
-) -> Result<Receipt, Rejection> {
-    let concerns_customer = !matches!(status, DeliveryStatus::Missed(_));
-    if concerns_customer && d.conversation(id)?.delivery().failed.contains(&seq) {
-        // Ignore updates after a failure. They either concern another part of the message or are wrong.
-        return Ok(d.receipt_for(id));
-    }
-    if concerns_customer {
-        outbox::remove(d, id, seq)?;
-    }
-    let undelivered = |d: &Draft<'_>, entry| Receipt {
-        seq: Some(entry),
-        ..d.receipt_for(id)
-    };
-    match status {
-        DeliveryStatus::Accepted(None) => message::read(d, id, Reader::Provider, seq),
-        DeliveryStatus::Accepted(Some(known)) => {
-            d.conversation_mut(id)?
-                .update_delivery(|delivery| push_bounded(&mut delivery.sent, (*known, seq)));
-            let customer = d.conversation(id)?.customer.clone();
-            eviction::require_message(d, &customer, *known)?;
-            let is_told = |one: &ConversationId| {
-                let row = d.conversation(*one);
-                row.is_ok_and(|row| row.delivery().early.iter().any(|(id, _)| id == known))
-            };
-            let told = d.base().conversations_of_customer(&customer).find(is_told);
-            let mut early = Vec::new();
-            if let Some(told) = told {
-                d.conversation_mut(told)?
-                    .update_delivery(|delivery| early = delivery.early.extract_if(.., |(id, _)| id == known).collect());
-            }
-            let mut receipt = message::read(d, id, Reader::Provider, seq)?;
-            for (_, status) in early {
-                receipt = apply_delivery_status(d, id, seq, &status)?;
-            }
-            Ok(receipt)
-        }
-        DeliveryStatus::Delivered => message::read(d, id, Reader::Device, seq),
-        DeliveryStatus::Read => {
-            message::read(d, id, Reader::Device, seq)?;
-            message::read(d, id, Reader::Customer, seq)
-        }
-        DeliveryStatus::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
-        DeliveryStatus::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
-        DeliveryStatus::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
-    }
-}
-
-fn find(d: &Draft<'_>, sent: &SentMessage) -> Option<(ConversationId, Seq)> {
-    let known = |row: &Conversation, id: ProviderId| {
-        let found = row.delivery().sent.iter().find(|(known, _)| *known == id);
-        found.map(|(_, seq)| *seq)
-    };
-    match sent {
-        SentMessage::Entry { conversation, seq } => {
-            let row = d.conversation(*conversation).ok()?;
-            (*seq <= row.last_seq).then_some((*conversation, *seq))
-        }
-        SentMessage::ByProviderId { customer, id } => {
-            let mut theirs = d.base().conversations_of_customer(customer);
-            theirs.find_map(|one| Some((one, known(d.conversation(one).ok()?, *id)?)))
-        }
-    }
+    matches!(value, Some(Value::Text(address)) if address.trim().eq_ignore_ascii_case(&inbound.from.address))
 }
 
 impl crate::state::Tenant {

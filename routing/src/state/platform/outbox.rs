@@ -6,9 +6,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::mentions;
-use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState};
+use super::{mentions, reply_limits};
+use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState, SUBJECT};
 use crate::command::{Author, Principal, Value};
+use crate::email::{Email, Mailbox};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::limits;
@@ -38,6 +39,8 @@ pub(crate) struct Unsent {
     /// the other account may already have skipped it.
     to: ChannelAddress,
     deadline_ms: Millis,
+    /// Whether the message belongs to a side conversation, and is therefore not for the customer.
+    is_side: bool,
 }
 
 /// Adds a command's new messages to their conversations' outboxes. If the command deleted a channel account, marks that
@@ -46,6 +49,8 @@ pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let written = d.changes.events.iter().filter_map(|event| {
         let Event::Entry(entry) = event else { return None };
         match &entry.kind {
+            // These files are attachments, which leave with their email.
+            EntryKind::File { .. } if new_email(d, entry.conversation).is_some() => None,
             EntryKind::Message { author, .. } | EntryKind::File { author, .. }
                 if *author != Author::Customer && entry.kind.for_customer() =>
             {
@@ -83,8 +88,8 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     let delivery = row.delivery();
     let is_auto_reply = delivery.automatic_replies.iter().any(|(said, _)| *said == seq);
     let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
-    let is_full = delivery.outbox.unsent.len() >= limits::UNSENT_MAX;
     let reach = delivery.reach.clone();
+    let limited_sender = delivery.email_sender.filter(|_| is_automatic);
     let unreachable: Vec<String> = (row.features().external_participants.iter())
         .filter(|participant| !is_automatic && !is_auto_reply && !account_exists(d, &participant.reach))
         .map(|participant| format!("{}: {}", participant.name, no_such_account(&participant.reach)))
@@ -99,9 +104,86 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     if is_auto_reply || (answers_program && *author == Author::System) {
         return Ok(());
     }
-    let why = if answers_program && is_automatic {
-        "bots do not answer automated messages, to prevent mail loops".to_owned()
-    } else if !account_exists(d, &to) {
+    if answers_program && is_automatic {
+        return mark_failed(
+            d,
+            id,
+            seq,
+            "bots do not answer automated messages, to prevent mail loops",
+        )
+        .map(drop);
+    }
+    if limited_sender.is_some_and(|sender| !reply_limits::try_acquire(d, sender, &to.address, author)) {
+        if *author != Author::System {
+            mark_failed(
+                d,
+                id,
+                seq,
+                "this address has had too many automatic replies, which suggests a mail loop",
+            )?;
+        }
+        return Ok(());
+    }
+    if *author == Author::System {
+        record_acknowledgment(d, id, seq, &to)?;
+    }
+    push(d, id, seq, to, false)
+}
+
+/// Returns the email that the current command added to the conversation, if any.
+fn new_email<'d>(d: &'d Draft<'_>, id: ConversationId) -> Option<&'d Email> {
+    d.changes.events.iter().find_map(|event| match event {
+        Event::Entry(entry) if entry.conversation == id => match &entry.kind {
+            EntryKind::Email { email, .. } => Some(&**email),
+            _ => None,
+        },
+        _ => None,
+    })
+}
+
+/// Records the email for the system message `of` if it answers an email that arrived in the same command. This saves a
+/// command for each greeting. The state does not know the mailbox's address, so `from` and `message_id` stay empty.
+fn record_acknowledgment(d: &mut Draft<'_>, id: ConversationId, of: Seq, to: &ChannelAddress) -> Result<(), Rejection> {
+    let Some(inbound) = new_email(d, id)
+        .filter(|email| email.composition.is_none() && email.side.is_none() && *email.account == *to.account)
+    else {
+        return Ok(());
+    };
+    let email = Email {
+        account: inbound.account.clone(),
+        to: vec![Mailbox {
+            name: None,
+            address: to.address.to_string(),
+        }],
+        subject: match d.conversation(id)?.attributes.get(SUBJECT) {
+            Some(Value::Text(subject)) if !subject.is_empty() => format!("Re: {subject}"),
+            _ => String::new(),
+        },
+        references: inbound.references.iter().chain(&inbound.message_id).cloned().collect(),
+        date_ms: Some(d.at_ms),
+        automatic: Some("auto-reply".to_owned()),
+        composition: Some(Default::default()),
+        ..Email::default()
+    };
+    let email = Box::new(email.fit());
+    d.entry(id, EntryKind::Email { of, email }).map(drop)
+}
+
+/// Returns whether `seq` is an unsent message of a side conversation.
+pub(crate) fn is_unsent_side(row: &Conversation, seq: Seq) -> bool {
+    unsent(row).iter().any(|message| message.seq == seq && message.is_side)
+}
+
+/// Adds a message to the outbox, or marks it as failed if it cannot be sent.
+pub(crate) fn push(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    seq: Seq,
+    to: ChannelAddress,
+    is_side: bool,
+) -> Result<(), Rejection> {
+    let is_full = unsent(d.conversation(id)?).len() >= limits::UNSENT_MAX;
+    let why = if !account_exists(d, &to) {
         no_such_account(&to)
     } else if is_full {
         format!("{} earlier messages are still waiting to be sent", limits::UNSENT_MAX)
@@ -110,6 +192,7 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
             seq,
             to,
             deadline_ms: d.at_ms.saturating_add(limits::REACHABLE_FOR_MS),
+            is_side,
         };
         change(d.conversation_mut(id)?, |unsent| unsent.push(message));
         return Ok(());

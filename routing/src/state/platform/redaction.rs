@@ -37,12 +37,16 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
         RedactedKind::Message(author) => EntryKind::Message { author, body },
         RedactedKind::Note(by) => EntryKind::Note { by, body },
         RedactedKind::Whisper(agent) => EntryKind::Whisper { agent, body },
+        RedactedKind::Email { of, email } => {
+            email.validate()?;
+            EntryKind::Email { of, email }
+        }
     };
     remove_copies(d, id, request)?;
     let notice = EntryKind::Redacted {
         of: seq,
         for_customer: kind.for_customer(),
-        replacement: request.body.clone(),
+        replacement: kind.replacement_body().unwrap_or_else(|| request.body.clone()),
     };
     d.entry(id, notice)?;
     erasure::change(d, KeyChange::Entry(id, seq, slot));

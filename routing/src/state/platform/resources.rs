@@ -10,7 +10,8 @@ use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::resources::{
-    BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion, TAG_KIND,
+    BOT_KIND, Checkpoint, CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion,
+    SECRET_KIND, TAG_KIND,
 };
 use crate::roles;
 use crate::state::conversation::participants;
@@ -23,7 +24,8 @@ use crate::state::{presence, validate};
 pub(crate) struct Resource {
     pub version: u64,
     pub needs: Vec<Needed>,
-    pub checkpoint: Checkpoint,
+    /// Indexed by [`CheckpointSlot`].
+    pub checkpoints: [Checkpoint; 2],
 }
 
 pub(crate) fn change(
@@ -61,12 +63,12 @@ pub(crate) fn change(
         }
         let row = d.resource(resource);
         let current = row.map_or(0, |row| row.version);
-        let checkpoint = match row {
-            Some(row) => row.checkpoint.clone(),
-            None => Checkpoint {
+        let checkpoints = match row {
+            Some(row) => row.checkpoints.clone(),
+            None => std::array::from_fn(|_| Checkpoint {
                 begins_after: d.stored().feed.last,
                 ..Checkpoint::default()
-            },
+            }),
         };
         if let Some(expected) = expected.filter(|expected| *expected != current) {
             return Err(Rejection::StaleResource {
@@ -85,7 +87,7 @@ pub(crate) fn change(
             content.as_ref().map(|content| Resource {
                 version,
                 needs: content.needs.clone(),
-                checkpoint,
+                checkpoints,
             }),
         );
         d.emit(Event::Resource(Arc::new(ResourceVersion {
@@ -157,6 +159,7 @@ fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Resul
 pub(crate) fn checkpoint(
     d: &mut Draft<'_>,
     resource: &ResourceId,
+    slot: CheckpointSlot,
     expected: u64,
     content: &Arc<str>,
 ) -> Result<Receipt, Rejection> {
@@ -165,7 +168,7 @@ pub(crate) fn checkpoint(
     let row = row.ok_or_else(|| Rejection::UnknownResource(resource.to_string()))?;
     let Checkpoint {
         revision, begins_after, ..
-    } = row.checkpoint;
+    } = row.checkpoints[slot as usize];
     if revision != expected {
         return Err(Rejection::StaleResource {
             resource: format!("the checkpoint of {resource}"),
@@ -179,7 +182,7 @@ pub(crate) fn checkpoint(
         content,
         begins_after,
     };
-    d.changes.checkpoint = Some((resource.clone(), next));
+    d.changes.checkpoint = Some((resource.clone(), slot, next));
     Ok(d.receipt())
 }
 
@@ -212,15 +215,19 @@ fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(),
 
 /// Checks that `changes` leaves no configuration resource referring to a missing queue or resource.
 fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
-    for needed in changes
-        .iter()
-        .filter_map(|change| change.content.as_ref())
-        .flat_map(|content| &content.needs)
-    {
-        match needed {
-            Needed::Queue(queue) => _ = d.queue(*queue)?,
-            Needed::Resource(other) if d.resource(other).is_some() => {}
-            Needed::Resource(other) => return Err(Rejection::UnknownResource(other.to_string())),
+    for ResourceChange { resource, content, .. } in changes {
+        for needed in content.iter().flat_map(|content| &content.needs) {
+            match needed {
+                Needed::Queue(queue) => _ = d.queue(*queue)?,
+                Needed::Resource(other) if d.resource(other).is_some() => {}
+                // The name is not repeated, because people enter the credential itself in its place.
+                Needed::Resource(other) if other.kind == SECRET_KIND => {
+                    return Err(Rejection::UnknownResource(format!(
+                        "a `secret` resource that {resource} refers to by name"
+                    )));
+                }
+                Needed::Resource(other) => return Err(Rejection::UnknownResource(other.to_string())),
+            }
         }
     }
     for gone in changes.iter().filter(|change| change.content.is_none()) {

@@ -123,7 +123,8 @@ pub(crate) fn release(d: &mut Draft<'_>, conversation: ConversationId) -> Result
     let stored = d.stored();
     for (file, upload) in stored.uploads.iter() {
         let is_recording = is_call && matches!(upload.by, Principal::Admin(_));
-        if upload.conversation == conversation && !is_recording && !d.changes.uploads.contains(&(*file, None)) {
+        let continues = is_recording || upload.role.completes_email();
+        if upload.conversation == conversation && !continues && !d.changes.uploads.contains(&(*file, None)) {
             discard(d, *file, upload);
         }
     }

@@ -466,6 +466,7 @@ impl Conversation {
             team: self.triage().team.clone(),
             live: self.is_live(),
             spam: self.triage().spam,
+            quarantine: self.triage().quarantine,
             merged_into: self.triage().merged_into,
             merged: self.triage().merged.iter().copied().collect(),
             updated_at_ms: self.tracking.updated_at_ms,

@@ -111,8 +111,8 @@ impl Tenant {
         )?;
         holds(
             'C',
-            !(row.open() && (triage.spam || triage.merged_into.is_some())),
-            || format!("{id} is open although it is spam or merged"),
+            !(row.open() && (triage.spam || triage.quarantine.is_some() || triage.merged_into.is_some())),
+            || format!("{id} is open although it is spam, quarantined or merged"),
         )?;
         let wakes = row.alarm(Alarm::Scheduled).is_some();
         let is_consistent = match triage.snooze {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
 use super::conversation::{Conversation, Stage};
+use super::email_tables::{KnownEmail, ReplyCount};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use super::tombstones::Tombstones;
@@ -20,7 +21,7 @@ use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::quotas::StateQuotas;
-use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
+use crate::resources::{BOT_KIND, Checkpoint, CheckpointSlot, ResourceId};
 use crate::saved_views::SavedView;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
@@ -47,6 +48,10 @@ pub(crate) struct TenantRows {
     pub name: Arc<str>,
     pub conversations: ChunkedMap<ConversationId, Conversation>,
     pub tombstones: Tombstones,
+    /// Recent inbound emails, both by their content and by their `Message-ID`.
+    pub emails: ChunkedMap<u64, KnownEmail>,
+    /// The automatic emails that were recently sent, by limit and address.
+    pub reply_counts: ChunkedMap<u64, ReplyCount>,
     pub agents: ChunkedMap<AgentId, Agent>,
     pub streams: ChunkedMap<AgentId, AgentStream>,
     pub windows: ChunkedMap<WindowKey, Window>,
@@ -336,10 +341,10 @@ impl Tenant {
         self.stored.resources.get(id).map(|row| row.version)
     }
 
-    /// Returns how far a resource, such as a webhook, has consumed the event feed, or `None` if the resource does not
+    /// Returns a resource's checkpoint, such as a webhook's position in the feed, or `None` if the resource does not
     /// exist.
-    pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
-        self.stored.resources.get(id).map(|row| &row.checkpoint)
+    pub fn checkpoint(&self, id: &ResourceId, slot: CheckpointSlot) -> Option<&Checkpoint> {
+        self.stored.resources.get(id).map(|row| &row.checkpoints[slot as usize])
     }
 
     /// Returns the keys that encrypt the tenant's personal data, such as messages, contacts and files.

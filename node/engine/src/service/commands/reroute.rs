@@ -21,6 +21,7 @@ const ATTEMPTS: usize = 3;
 pub(super) fn may_reopen(command: &Command) -> bool {
     match command {
         Command::PostMessage { author, .. } => *author == Author::Customer,
+        Command::UpdateDelivery { status, .. } => matches!(status, routing::channels::DeliveryStatus::Bounced(_)),
         Command::Reopen { .. }
         | Command::UpdateConversation { .. }
         | Command::MergeConversations { .. }

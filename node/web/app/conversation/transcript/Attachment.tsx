@@ -4,39 +4,54 @@ import { FileText } from "lucide-react";
 import { useState } from "react";
 import { api, apiUrl, errorMessage, unwrap } from "@/data";
 import { formatBytes } from "@/ui";
+import { attempt } from "../operations";
 import styles from "./Message.module.css";
 
 /** Signed links last an hour. */
-const LINK_REFRESH_MS = 25 * 60_000;
+export const LINK_REFRESH_MS = 25 * 60_000;
 export const IMAGE_TYPES = ["image/png", "image/jpeg", "image/gif", "image/webp"];
 
 /** Returns a signed URL for a file. Throws an `ApiError`. */
-export async function fileUrl(file: string): Promise<string> {
+async function fileUrl(file: string): Promise<string> {
   return (await unwrap(api.GET("/v1/files/{file}/link", { params: { path: { file } } }))).url;
 }
 
+/** Downloads a file. `url` is its signed link, if that is already known. */
+export function downloadFile(file: string, url?: string): Promise<void> {
+  return attempt(async () => {
+    const href = apiUrl(url ?? (await fileUrl(file)));
+    Object.assign(document.createElement("a"), { href, download: "", target: "_blank", rel: "noopener" }).click();
+  });
+}
+
+interface AttachmentProps {
+  /** `url` is the file's signed link, if it is already known. */
+  file: Pick<Schemas["EntryContentFile"], "file" | "name" | "media_type" | "bytes"> & { url?: string };
+  /** Shows an image as a thumbnail beside its name. */
+  compact?: boolean;
+}
+
 /** A file in the transcript: an image preview or a download link. */
-export function Attachment({ file: { file, name, media_type, bytes } }: { file: Schemas["EntryContentFile"] }) {
+export function Attachment({ file: { file, name, media_type, bytes, url: known }, compact }: AttachmentProps) {
   const { data, error } = useQuery({
     queryKey: ["file-link", file],
     queryFn: () => fileUrl(file),
+    enabled: !known,
     staleTime: LINK_REFRESH_MS,
     refetchInterval: LINK_REFRESH_MS,
   });
   const [brokenUrl, setBrokenUrl] = useState<string>();
-  const url = data && apiUrl(data);
+  const link = known ?? data;
+  const url = link && apiUrl(link);
+  const isImage = url && url !== brokenUrl && IMAGE_TYPES.includes(media_type);
   return (
-    <a className={styles.file} href={url} target="_blank" rel="noopener noreferrer">
-      {url && url !== brokenUrl && IMAGE_TYPES.includes(media_type) ? (
-        <img src={url} alt={name} onError={() => setBrokenUrl(url)} />
-      ) : (
-        <>
-          <FileText size={20} />
-          <span>
-            {name}
-            <small>{error ? errorMessage(error) : formatBytes(bytes)}</small>
-          </span>
-        </>
+    <a className={styles.file} data-compact={compact} href={url} target="_blank" rel="noopener noreferrer">
+      {isImage ? <img src={url} alt={compact ? "" : name} onError={() => setBrokenUrl(url)} /> : <FileText size={20} />}
+      {(compact || !isImage) && (
+        <span>
+          {name}
+          <small>{error ? errorMessage(error) : formatBytes(bytes)}</small>
+        </span>
       )}
     </a>
   );

@@ -1,5 +1,5 @@
 import { Lexer, type MarkedToken, type Token } from "marked";
-import { createElement, Fragment, type ReactNode } from "react";
+import { createContext, createElement, Fragment, type ReactNode, use } from "react";
 import { safeUrl, splitLinks } from "../links";
 import styles from "./Markdown.module.css";
 
@@ -19,6 +19,15 @@ export function ExternalLink({ href, children }: { href?: string; children: Reac
       {children}
     </a>
   );
+}
+
+/** The URLs of an email's inline images by their `cid:` URL. */
+export const InlineImages = createContext<ReadonlyMap<string, string>>(new Map());
+
+function Image({ href, text }: { href: string; text: string }) {
+  const url = use(InlineImages).get(href);
+  // Loading a remote image would tell its sender when and where the message was read.
+  return url ? <img src={url} alt={text} /> : <ExternalLink href={href}>{text || href}</ExternalLink>;
 }
 
 function highlight(text: string, mentions: string[]): ReactNode {
@@ -75,9 +84,8 @@ function renderToken(token: MarkedToken, mentions: string[]): ReactNode {
       return <li>{children}</li>;
     case "link":
       return <ExternalLink href={token.href}>{children}</ExternalLink>;
-    // Loading a remote image would tell its sender when and where the message was read.
     case "image":
-      return <ExternalLink href={token.href}>{token.text || token.href}</ExternalLink>;
+      return <Image href={token.href} text={token.text} />;
     default:
       return token.raw;
   }

@@ -1,11 +1,9 @@
 import type { Party, TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { Check, CheckCheck, CircleAlert, Clock, Copy, Download, Ellipsis, Eraser, Lock } from "lucide-react";
-import { type ReactNode, useState } from "react";
+import { Check, CheckCheck, CircleAlert, Clock, Copy, Ellipsis, Eraser, Lock } from "lucide-react";
+import { type ReactNode, Suspense, useState } from "react";
 import { prepareReply } from "@/composer/send";
-import { VerificationMark } from "@/contacts/VerificationMark";
 import {
-  apiUrl,
   discardMessage,
   errorMessage,
   retryMessage,
@@ -17,17 +15,35 @@ import {
   useNames,
   useSession,
 } from "@/data";
-import { t } from "@/i18n";
-import { Avatar, Button, copyText, formatDateTime, formatTime, Identifier, Menu, MenuItem, MenuTrigger } from "@/ui";
+import { loadCatalog, t } from "@/i18n";
+import { lazyPage } from "@/shell/lazyPage";
+import {
+  Avatar,
+  Button,
+  copyText,
+  ErrorBoundary,
+  formatDateTime,
+  formatTime,
+  Identifier,
+  Menu,
+  MenuItem,
+  MenuTrigger,
+  SkeletonRows,
+} from "@/ui";
 import { accessTo } from "../access";
 import { parseBody } from "../body";
 import { RedactDialog } from "../dialogs/RedactDialog";
 import { attempt } from "../operations";
-import { Attachment, fileUrl } from "./Attachment";
+import { Attachment } from "./Attachment";
 import { describeFailure, partyName } from "./events";
 import styles from "./Message.module.css";
 import { MessageBody } from "./MessageBody";
 import type { Receipt, Row, Tone } from "./rows";
+
+const EmailCard = lazyPage(
+  async () => (await Promise.all([import("./email/EmailCard"), loadCatalog("email")]))[0],
+  "EmailCard",
+);
 
 const RECEIPT_ICONS = { queued: Clock, sent: Check, delivered: CheckCheck, read: CheckCheck };
 
@@ -121,11 +137,11 @@ function Undelivered({ entry: { conversation, content }, reason }: { entry: Tran
   );
 }
 
-function MessageMenu({ row: { entry, source } }: { row: Row }) {
+function MessageMenu({ entry }: { entry: TranscriptEntry }) {
   const canRedact = useCan("data:erase");
   const [isRedacting, setRedacting] = useState(false);
   const body = "body" in entry.content ? entry.content.body : undefined;
-  if (!canRedact && !source) return null;
+  if (!canRedact) return null;
   return (
     <>
       <MenuTrigger>
@@ -142,19 +158,9 @@ function MessageMenu({ row: { entry, source } }: { row: Row }) {
               {t("common.copy")}
             </MenuItem>
           )}
-          {source && (
-            <MenuItem
-              icon={Download}
-              onAction={() => attempt(async () => open(apiUrl(await fileUrl(source.file)), "_blank", "noopener"))}
-            >
-              {t("conversation.downloadOriginal")}
-            </MenuItem>
-          )}
-          {canRedact && (
-            <MenuItem icon={Eraser} isDanger onAction={() => setRedacting(true)}>
-              {t("conversation.redact.title")}
-            </MenuItem>
-          )}
+          <MenuItem icon={Eraser} isDanger onAction={() => setRedacting(true)}>
+            {t("conversation.redact.title")}
+          </MenuItem>
         </Menu>
       </MenuTrigger>
       {isRedacting && <RedactDialog entry={entry} onClose={() => setRedacting(false)} />}
@@ -173,14 +179,30 @@ interface MessageProps {
   translates: boolean;
 }
 
-/** A stored message, note, whisper or file. */
+/** A stored message, email, note, whisper or file. */
 export function Message({ row, author, tone, customer, receipt, isEmail, translates }: MessageProps) {
   const {
     entry: { content, at_ms },
-    sender,
-    failure,
+    email,
   } = row;
+  const failure = row.failures?.at(-1);
+  const name = partyName(author, useNames(), customer);
   const agents = useDirectory().data?.agents;
+  if (email)
+    return (
+      <article className={styles.email} data-kind={tone} data-email={email.of} aria-label={name}>
+        <ErrorBoundary fallback={"body" in content ? <MessageBody body={content.body} isExternal /> : undefined}>
+          <Suspense fallback={<SkeletonRows count={2} />}>
+            <EmailCard
+              {...{ tone, name, translates }}
+              row={{ ...row, email }}
+              time={<Time at={at_ms} />}
+              receipt={receipt && <ReceiptMark receipt={receipt} />}
+            />
+          </Suspense>
+        </ErrorBoundary>
+      </article>
+    );
   const isBot =
     author.role === "system" || ("agent" in author && agents?.some(({ agent, bot }) => bot && agent === author.agent));
   const footer =
@@ -192,33 +214,19 @@ export function Message({ row, author, tone, customer, receipt, isEmail, transla
   return (
     <Bubble
       tone={tone}
-      name={partyName(author, useNames(), customer)}
+      name={name}
       at={at_ms}
       startsGroup={row.startsGroup}
       isBot={isBot}
-      menu={<MessageMenu row={row} />}
+      menu={<MessageMenu entry={row.entry} />}
       footer={footer}
     >
-      {sender && (
-        <div className={styles.envelope}>
-          <p>
-            {t("conversation.from", { address: sender.address })}
-            <VerificationMark verification={sender.verification} />
-          </p>
-          {sender.reply_to && (
-            <p>
-              {t("conversation.replyTo", { address: sender.reply_to })}
-              <VerificationMark verification={{ verified: false, source: "reply_to" }} />
-            </p>
-          )}
-        </div>
-      )}
       {content.kind === "file" && <Attachment file={content} />}
       {"body" in content && (
         <MessageBody
           body={content.body}
           isExternal={tone === "incoming" || tone === "thirdParty"}
-          foldsQuotes={Boolean(sender) || (isEmail && tone === "incoming")}
+          foldsQuotes={isEmail && tone === "incoming"}
           hasMentions={tone === "note"}
           translates={translates && content.kind === "message"}
         />

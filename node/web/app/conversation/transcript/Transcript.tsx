@@ -1,13 +1,14 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { useEffect, useMemo } from "react";
-import { customerName, useTranscript, useTyping } from "@/data";
+import { useEffect, useMemo, useState } from "react";
+import { customerName, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
 import { Button, ErrorState, SkeletonMessages } from "@/ui";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
-import { buildRows, toneOf } from "./rows";
+import { authorOf, buildRows, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
+import { useEmailAnchor } from "./useEmailAnchor";
 import { useReadMarker } from "./useReadMarker";
 import { useScrollWindow } from "./useScrollWindow";
 
@@ -25,7 +26,22 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
 
   const showUnseen = useReadMarker(ref, conversation, entries, start);
 
-  const sending = unsent.findLast(({ state }) => state === "sending")?.id;
+  const latest = rows.findLast(({ entry }) => authorOf(entry));
+  useEmailAnchor(ref, rows.some(({ email }) => email) ? latest?.entry.seq : undefined);
+
+  // While the user reads the latest email, a button that leads to it would only cover its text.
+  const [isOnLatestEmail, setOnLatestEmail] = useState(false);
+  function trackScroll() {
+    onScroll();
+    const card = ref.current?.querySelector(`:scope > div > [data-email="${latest?.entry.seq}"]`);
+    setOnLatestEmail(Boolean(card && card.getBoundingClientRect().top < innerHeight / 2));
+  }
+
+  // An email is never among the unsent messages.
+  const me = useSession().agent;
+  const author = latest?.email && authorOf(latest.entry);
+  const ownEmail = author && "agent" in author && author.agent === me && latest.entry.seq;
+  const sending = unsent.findLast(({ state }) => state === "sending")?.id ?? ownEmail;
   useEffect(() => {
     if (sending) scrollToEnd();
   }, [sending, scrollToEnd]);
@@ -43,7 +59,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
         aria-busy={isLoading}
         aria-live={isAtEnd ? "polite" : "off"}
         className={styles.scroller}
-        onScroll={onScroll}
+        onScroll={trackScroll}
       >
         <div className={styles.content}>
           {isLoading && <SkeletonMessages />}
@@ -65,7 +81,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
         </div>
       </div>
       <Typing conversation={conversation} />
-      {(!isAtEnd || showUnseen) && (
+      {((!isAtEnd && !isOnLatestEmail) || hasNew || showUnseen) && (
         <Button
           size="sm"
           variant={hasNew || showUnseen ? "primary" : "secondary"}

@@ -86,8 +86,8 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return [t("conversation.event.rated", { rating: content.rating }), content.comment].filter(Boolean).join(": ");
     case "undelivered":
       return describeFailure(content);
-    case "sender":
-      return t("conversation.from", { address: content.address });
+    case "email":
+      return t("conversation.from", { address: content.from.address });
     case "redacted":
       return t("conversation.event.redacted");
     case "channel_changed":

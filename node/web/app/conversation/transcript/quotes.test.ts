@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { splitQuoted } from "./quotes";
+import { quoteMatters, splitQuoted } from "./quotes";
 
 test.each([
   ["Thanks!", "\n\n", "On Mon, 3 Aug 2026 at 10:00, Shop <support@shop.example> wrote:\n> Tomorrow.\n> Yours"],
@@ -14,7 +14,9 @@ test.each([
     "\n",
     "________________________________\nFrom: Shop\nSent: Monday\nTo: Hana\nSubject: Re: delivery\n\nTomorrow?",
   ],
-  ["Yes, please.", "\n", "-- \nHana\nA long street 7"],
+  ["Yes.\n-- \nHana\nP.S. Make it two.", "\n", "> One?"],
+  ["Ja.", "\n", "Am 03.08.2026 um 10:00 schrieb Shop <\nsupport@shop.example>:\n> Morgen?"],
+  ["Hello,\nsend it to <hana@example.org>", "\n", "> Where?"],
 ])("collapses what follows %j", (text, gap, quoted) => {
   expect(splitQuoted(text + gap + quoted)).toEqual({ text, quoted });
 });
@@ -25,6 +27,18 @@ test.each([
   "> When?\n> Where?",
   "Subject: to change\nFrom: now on\nwe pay later",
   "a > b",
+  "New form submission\nFrom: Hana\nDate: Monday\nSubject: Lid\n\nIt is cracked.",
+  "Is this yours?\n----- Forwarded message -----\nFrom: A\nDate: Monday\nSubject: Prize\nTo: B\n\nPay now.",
 ])("shows all of %j", (text) => {
   expect(splitQuoted(text)).toEqual({ text, quoted: "" });
+});
+
+test("a forward and answers within the quote stay visible", () => {
+  expect(quoteMatters("FW: Invoice", "FYI")).toBe(true);
+  expect(quoteMatters("Re: Invoice", "My answers are below.\n> When? Today.")).toBe(true);
+  expect(quoteMatters("Re: Fwd: Invoice", "Thanks.\n> See below.")).toBe(false);
+});
+
+test("a signature after the quote stays visible", () => {
+  expect(splitQuoted("Yes.\n> One?\n\n-- \nHana")).toEqual({ text: "Yes.\n-- \nHana", quoted: "> One?" });
 });

@@ -52,5 +52,5 @@ test("notes and failed messages never look delivered", () => {
     "sent",
     "queued",
   ]);
-  expect(result[0]?.failure?.why).toBe("bounced");
+  expect(result[0]?.failures?.[0]?.why).toBe("bounced");
 });

@@ -8,12 +8,23 @@ export interface Row {
   entry: TranscriptEntry;
   startsDay: boolean;
   startsGroup: boolean;
-  sender?: Schemas["EntryContentSender"];
-  /** The stored original of an email. */
-  source?: Schemas["EntryContentFile"];
-  /** The reason why delivery failed. */
-  failure?: Schemas["EntryContentUndelivered"];
+  /** The headers of a message that is an email. */
+  email?: Extract<Schemas["EntryContent"], { kind: "email" }>;
+  /** The subject of the email before this one in the customer's thread. */
+  previousSubject?: string;
+  /** The entries of an email's attachments and original. */
+  files?: TranscriptEntry[];
+  /** The latest redaction of an email's headers and files: its own sequence number, and that of the email entry. */
+  redaction?: { seq: number; of: number };
+  /** The reasons why delivery failed. An email can have one for each recipient. */
+  failures?: Schemas["EntryContentUndelivered"][];
 }
+
+export type EmailRow = Row & Required<Pick<Row, "email">>;
+
+/** Returns the entry of one of an email's files, once it is stored. */
+export const fileEntryOf = ({ files }: Row, file?: string | null) =>
+  files?.find(({ content }) => content.kind === "file" && content.file === file);
 
 /** Returns the author of a message, note, whisper or file, or `undefined` for an event. */
 export function authorOf({ content }: TranscriptEntry): Schemas["Party"] | undefined {
@@ -36,34 +47,49 @@ export function toneOf(entry: TranscriptEntry): Tone | undefined {
   return role && (role === "customer" || role === "external" ? "incoming" : "outgoing");
 }
 
+/** Returns whether an entry is a message or file from outside the team. */
+export const isInbound = (entry: TranscriptEntry) => ["incoming", "thirdParty"].includes(toneOf(entry) ?? "");
+
+/** Returns whether an entry is the stored original of an email. It remains after a redaction has deleted its file. */
+export const isOriginalEmail = ({ content }: TranscriptEntry) => content.kind === "file" && content.name === "mail.eml";
+
 const groupOf = (entry: TranscriptEntry) =>
   `${entry.conversation} ${toneOf(entry)} ${Object.values(authorOf(entry) ?? {}).sort()}`;
 const dayOf = (entry: TranscriptEntry) => new Date(entry.at_ms).toDateString();
 
 /** Groups entries, and folds those that describe a message, such as a delivery failure, into its row. */
 export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
-  const rows = new Map<number, Row>();
-  let last: Row | undefined;
-  let lastMessage: Row | undefined;
+  const rows: Row[] = [];
+  const bySeq = new Map<number, Row>();
+  /** The latest email that lists each file. A forward lists the files of an earlier email again. */
+  const byFile = new Map<string, Row>();
+  let subject: string | undefined;
   for (const entry of entries) {
     const { content } = entry;
-    const target = "of" in content ? rows.get(content.of) : undefined;
-    if (content.kind === "sender" && target) {
-      Object.assign(target, { sender: content, startsGroup: true });
+    const target = "of" in content ? bySeq.get(content.of) : content.kind === "file" && byFile.get(content.file);
+    if (content.kind === "email" && target) {
+      Object.assign(target, { email: content, previousSubject: subject });
+      if (content.side == null && !content.automatic) subject = content.subject || subject;
+      for (const { file } of content.attachments) byFile.set(file, target);
+      if (content.original) byFile.set(content.original, target);
+      bySeq.set(entry.seq, target);
+    } else if (content.kind === "file" && target) {
+      target.files = [...(target.files ?? []), entry];
+    } else if (content.kind === "redacted" && target && target.entry.seq !== content.of) {
+      target.redaction = { seq: entry.seq, of: content.of };
     } else if (content.kind === "undelivered" && target) {
-      target.failure = content;
-    } else if (content.kind === "file" && content.name === "mail.eml" && lastMessage?.sender && !lastMessage.source) {
-      lastMessage.source = content;
-    } else {
+      target.failures = [...(target.failures ?? []), content];
+    } else if (!isOriginalEmail(entry)) {
+      const last = rows.at(-1);
       const startsDay = !last || dayOf(last.entry) !== dayOf(entry);
       const continues =
-        last && groupOf(last.entry) === groupOf(entry) && entry.at_ms - last.entry.at_ms <= GROUP_GAP_MS;
-      last = { entry, startsDay, startsGroup: startsDay || !continues };
-      rows.set(entry.seq, last);
-      if (content.kind === "message") lastMessage = last;
+        last && !last.email && groupOf(last.entry) === groupOf(entry) && entry.at_ms - last.entry.at_ms <= GROUP_GAP_MS;
+      const row = { entry, startsDay, startsGroup: startsDay || !continues };
+      rows.push(row);
+      bySeq.set(entry.seq, row);
     }
   }
-  return [...rows.values()];
+  return rows;
 }
 
 /** Events that carry something an agent must not miss. */
@@ -93,7 +119,7 @@ export type Receipt = "queued" | "sent" | "delivered" | "read";
 /** Returns how far a row's message has come, or `undefined` if it is not outgoing or has failed. */
 export function receiptOf(row: Row, cursors: Schemas["ReadCursor"][], usesProvider: boolean): Receipt | undefined {
   // Cursors only move forward, so a later success would make a failed message look delivered.
-  if (row.failure !== undefined || toneOf(row.entry) !== "outgoing") return undefined;
+  if (row.failures || toneOf(row.entry) !== "outgoing") return undefined;
   const reached = (role: string) => cursors.some(({ reader, seq }) => reader.role === role && seq >= row.entry.seq);
   if (reached("customer")) return "read";
   if (reached("device")) return "delivered";

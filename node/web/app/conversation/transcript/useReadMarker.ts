@@ -2,10 +2,10 @@ import type { Conversation, TranscriptEntry } from "@kaiwa/sdk";
 import { type RefObject, useEffect, useState } from "react";
 import { markRead, readCursor, useSession } from "@/data";
 import { seenUntil } from "../unseen";
-import { toneOf } from "./rows";
+import { isInbound } from "./rows";
 
 const lastIncomingIn = (log: HTMLElement | null) =>
-  [...(log?.querySelectorAll(":scope > div > article[data-kind=incoming]") ?? [])].at(-1);
+  [...(log?.querySelectorAll(":scope > div > article:is([data-kind=incoming], [data-kind=thirdParty])") ?? [])].at(-1);
 
 /**
  * Marks a conversation as read when its latest incoming message is on screen in a focused window. While that message is
@@ -19,14 +19,15 @@ export function useReadMarker(
 ): (() => void) | undefined {
   const { conversation: id, assignee } = conversation;
   const isMine = useSession().agent === assignee;
-  const incoming = entries.findLast((entry) => toneOf(entry) === "incoming")?.seq ?? 0;
+  const incoming = entries.findLast(isInbound)?.seq ?? 0;
+  const email = entries.findLast(({ content }) => content.kind === "email")?.seq;
   // A merge brings in the messages of another conversation.
   const seq = Math.max(incoming, entries.findLast(({ content }) => content.kind === "merged")?.seq ?? 0);
   const [openedAt] = useState(conversation.last_seq);
   const [shown, setShown] = useState(0);
   const [hidden, setHidden] = useState(0);
 
-  // biome-ignore lint/correctness/useExhaustiveDependencies: earlier rows can include the message.
+  // biome-ignore lint/correctness/useExhaustiveDependencies: earlier rows can include the message, and an email entry replaces its element.
   useEffect(() => {
     const message = lastIncomingIn(log.current);
     if (!message) return;
@@ -35,7 +36,7 @@ export function useReadMarker(
     );
     observer.observe(message);
     return () => observer.disconnect();
-  }, [log, incoming, start]);
+  }, [log, incoming, email, start]);
 
   useEffect(() => {
     seenUntil.set(id, Math.max(openedAt, shown));

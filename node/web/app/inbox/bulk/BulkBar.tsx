@@ -1,5 +1,5 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
-import { AlarmClock, Check, OctagonAlert, RotateCcw, Tag, UserRound } from "lucide-react";
+import { AlarmClock, Check, OctagonAlert, RotateCcw, ShieldCheck, Tag, UserRound } from "lucide-react";
 import { useRef, useState } from "react";
 import { Toolbar } from "react-aria-components";
 import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
@@ -61,7 +61,11 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
             {t("inbox.bulk.tag")}
           </Button>
         </TagPicker>
-        {areResolved ? (
+        {conversations.every(({ quarantine }) => quarantine) ? (
+          <Button {...look} icon={ShieldCheck} onPress={() => run("release", { status: "open" })}>
+            {t("conversation.action.release")}
+          </Button>
+        ) : areResolved ? (
           <Button {...look} icon={RotateCcw} onPress={() => run("reopen", { status: "open", spam: false })}>
             {t(areSpam ? "inbox.bulk.notSpam" : "inbox.bulk.reopen")}
           </Button>

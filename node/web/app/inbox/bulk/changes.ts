@@ -1,9 +1,11 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 
-type Restorable = Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "tags" | "spam">;
+type Restorable = Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "tags" | "spam" | "quarantine">;
 
 /** Returns the update that undoes a bulk `update` to a conversation, or `undefined` if it changed nothing. */
 export function inverseOf(update: ConversationUpdate, before: Restorable, now: number): ConversationUpdate | undefined {
+  // Nothing can be put back into quarantine.
+  if (before.quarantine && (update.status || update.spam || update.assignee)) return undefined;
   const inverse: ConversationUpdate = {};
   const added = update.add_tags?.filter((tag) => !before.tags?.includes(tag));
   const removed = update.remove_tags?.filter((tag) => before.tags?.includes(tag));

@@ -12,7 +12,8 @@ import { inverseOf } from "./changes";
 const BATCH_SIZE = 50;
 const ATTEMPTS_MAX = 8;
 
-export type BulkAction = "assign" | "unassign" | "update" | "snooze" | "resolve" | "reopen" | "spam" | "restore";
+export type BulkAction =
+  "assign" | "unassign" | "update" | "snooze" | "resolve" | "reopen" | "release" | "spam" | "restore";
 
 export interface Change {
   /** The state before the update. */

@@ -58,7 +58,7 @@ function FacetChip({ facet, value, onChange }: { facet: Facet; value?: string; o
 }
 
 /** Conditions that come from a link or a view, and can only be removed. */
-const FIXED_KEYS = ["text", "mentioned", "spam", "customer", "company"] as const;
+const FIXED_KEYS = ["text", "mentioned", "spam", "quarantine", "customer", "company"] as const;
 
 interface FilterChipsProps {
   filter: Overrides;

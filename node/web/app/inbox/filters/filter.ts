@@ -13,6 +13,7 @@ const FILTER_KEYS = [
   "field",
   "mentioned",
   "spam",
+  "quarantine",
   "customer",
   "company",
   "sort",

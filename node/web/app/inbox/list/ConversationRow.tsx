@@ -38,10 +38,11 @@ function Preview({ conversation }: { conversation: Conversation }) {
 /** The most important fact about a conversation's state. An ordinary open conversation has none. */
 function State({ conversation }: { conversation: Conversation }) {
   const me = useSession().agent;
-  const { status, spam, live, phase, snoozed_until_ms: until, participants } = conversation;
+  const { status, spam, quarantine, live, phase, snoozed_until_ms: until, participants } = conversation;
   const role = participants?.find(({ agent }) => agent === me)?.role;
   if (role) return <Badge tone="accent">{t(`conversation.role.${role}`)}</Badge>;
   if (spam) return <Badge tone="danger">{t("inbox.view.spam")}</Badge>;
+  if (quarantine) return <Badge tone="warning">{t("inbox.row.quarantine", { reason: quarantine })}</Badge>;
   if (live && (phase === "waiting" || phase === "offered"))
     return <Badge tone="warning">{t(`inbox.row.${phase}`)}</Badge>;
   if (status === "snoozed" && until)

@@ -9,6 +9,7 @@ import {
   type LucideIcon,
   MessagesSquare,
   OctagonAlert,
+  ShieldAlert,
   UsersRound,
 } from "lucide-react";
 import type { View } from "./queries";
@@ -20,6 +21,7 @@ const ICONS: Record<string, LucideIcon> = {
   snoozed: AlarmClock,
   resolved: CircleCheck,
   spam: OctagonAlert,
+  quarantine: ShieldAlert,
   queue: Layers,
   team: UsersRound,
   saved: Bookmark,

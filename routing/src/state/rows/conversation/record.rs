@@ -6,7 +6,7 @@ use bincode::Options;
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::channels::ProviderId;
+use crate::channels::{ChannelAddress, ProviderId};
 use crate::command::Command;
 use crate::event::ClosedConversation;
 use crate::features::Features;
@@ -78,6 +78,11 @@ impl ClosedConversation {
             features: self.view.features,
             read_at_ms,
         }
+    }
+
+    /// Returns the address at which the customer receives replies, unless they used a direct connection.
+    pub fn reach(&self) -> Option<ChannelAddress> {
+        Record::decode(&self.record)?.row.delivery().reach.clone()
     }
 
     /// Returns the sequence number of the outbound message that its provider knows as `id`.

@@ -66,6 +66,10 @@ pub(crate) struct Delivery {
     /// The latest senders who wrote under another ID than the conversation's customer, each with the author that their
     /// message was recorded as. Their attachments get the same author.
     pub senders: Vec<(crate::ids::CustomerId, Author)>,
+    /// The latest files of inbound emails, so that concurrent deliveries of one email store each of them once.
+    pub email_files: Vec<crate::ids::FileId>,
+    /// A hash of the `From` address of the customer's last message, if that was an email.
+    pub email_sender: Option<u64>,
     pub outbox: Outbox,
 }
 

@@ -15,6 +15,7 @@ use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
 pub(crate) struct Triage {
     pub team: Option<String>,
     pub spam: bool,
+    pub quarantine: Option<crate::quarantine::QuarantineReason>,
     pub merged_into: Option<ConversationId>,
     pub merged: BTreeSet<ConversationId>,
     pub snooze: Option<Snooze>,

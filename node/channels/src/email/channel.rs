@@ -1,0 +1,72 @@
+//! The `email` driver, which sends prepared emails by SMTP.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use policy::resources::EmailService;
+
+use super::addresses::smtp_address;
+use super::compose::Composer;
+use super::smtp::SmtpClient;
+use crate::Account;
+use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
+use crate::message::OutboundMessage;
+
+impl ChannelConfig for EmailService {
+    fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String> {
+        let key = self.dkim.as_ref().and_then(|dkim| account.secrets.get(&dkim.secret));
+        let composer = Composer::new(self, key.map_or("", String::as_str)).map_err(|error| error.to_string())?;
+        Ok(Box::new(EmailChannel {
+            smtp: SmtpClient::for_mailbox(self, account).map_err(|error| error.to_string())?,
+            composer: Arc::new(composer),
+        }))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            address_kind: AddressKind::Email,
+            threaded: true,
+            email_continuity: self.email_continuity,
+            ..Capabilities::default()
+        }
+    }
+
+    fn is_valid_address(&self, address: &str) -> bool {
+        smtp_address(address).is_some()
+    }
+}
+
+struct EmailChannel {
+    smtp: SmtpClient,
+    composer: Arc<Composer>,
+}
+
+#[async_trait]
+impl Channel for EmailChannel {
+    async fn send(&self, message: &OutboundMessage) -> SendResult {
+        let Some(email) = message.email.clone() else {
+            return SendResult::Rejected("a mailbox needs the `email` setting instead of `driver`".to_owned());
+        };
+        let primary_count = email.headers.to.len();
+        let (composer, message) = (Arc::clone(&self.composer), message.clone());
+        let mail = match tokio::task::spawn_blocking(move || composer.compose(&message, &email)).await {
+            Ok(Ok(mail)) => mail,
+            Ok(Err(error)) => return SendResult::Rejected(error.to_string()),
+            Err(_) => return SendResult::Rejected("the email could not be encoded".to_owned()),
+        };
+        let outcome = self.smtp.send(&mail).await;
+        if outcome.refused.is_empty() || !matches!(outcome.result, SendResult::Accepted(_)) {
+            return outcome.result;
+        }
+        let reasons = outcome
+            .refused
+            .iter()
+            .map(|refused| format!("{}: {}", refused.address, refused.reason));
+        let reasons: Vec<String> = reasons.collect();
+        let mut primary = mail.envelope().to().iter().take(primary_count).map(ToString::to_string);
+        match primary.all(|address| outcome.refused.iter().any(|refused| refused.address == address)) {
+            true => SendResult::Rejected(format!("only copies were sent; {}", reasons.join("; "))),
+            false => SendResult::PartlyAccepted(reasons),
+        }
+    }
+}

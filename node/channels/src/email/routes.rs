@@ -1,0 +1,184 @@
+//! The routes with which staff compose and send email.
+
+mod context;
+mod input;
+mod model;
+
+use axum::extract::State;
+use engine::http::action::ActionRequest;
+use engine::http::caller::Caller;
+use engine::http::input::{PathParams, QueryParams};
+use engine::service::receipt::ReceiptBody;
+use engine::{AppState, Reply};
+use protocol::access::{Action, Identity, permit};
+use routing::command::{Author, Command, SendEmail};
+use routing::event::ConversationView;
+use routing::ids::{ConversationId, Epoch};
+use runtime::problem::Problem;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use self::context::DraftContext;
+use self::model::{DraftMode, DraftParams, EmailDraft, EmailMode, EmailSender, EmailSenderList, SendEmailRequest};
+use super::addresses::{SendingAccounts, agent_name};
+use super::render;
+
+pub(crate) fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(send_email))
+        .routes(routes!(email_draft))
+        .routes(routes!(email_senders))
+}
+
+/// Sends an email.
+///
+/// One request sends one email with all its files. The `seq` of the response is that of a `message` entry, or of a
+/// `note` entry in a side conversation. An `email` entry follows it. To write to a customer first, start a conversation
+/// without a message and then send a `reply`.
+///
+/// # Errors
+/// Returns the errors of sending a message. Also returns `invalid_address`, `own_address` or `too_many_recipients` for
+/// the recipients, `unknown_file` or `email_too_large` for the files, `unknown_entry` if `in_reply_to` is not a message,
+/// and `no_channel_account` if no mailbox can send the email.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/emails", tag = "messages", request_body = SendEmailRequest,
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+)]
+async fn send_email(
+    State(state): State<AppState>,
+    ActionRequest(action, request): ActionRequest<SendEmailRequest>,
+) -> Reply<ReceiptBody> {
+    let identity = &action.identity;
+    permit(identity, Action::PostMessage)?;
+    // An email can carry the transcript and its files to any address, so sending one counts as reading them.
+    let view = state.authorize_read(identity, action.conversation).await?;
+    let author = author(identity, &view, request.epoch.map(Epoch))?;
+    // The state checks assignees and participants itself, which lets them retry after the conversation was resolved.
+    if matches!(author, Author::Supervisor(_)) {
+        action.authorize(Action::PostMessage).await?;
+    }
+    let mode = match request.mode {
+        EmailMode::Reply => DraftMode::ReplyAll,
+        EmailMode::Forward => DraftMode::Forward,
+        EmailMode::Side => DraftMode::Side,
+    };
+    let context = DraftContext::load(&state, identity.tenant, view, request.in_reply_to).await?;
+    let (account, mut draft) = context.draft(mode, request.account.as_deref())?;
+    let [to, cc, bcc] = input::recipients(&request, &context.accounts)?;
+    let files = input::files(&state, identity, &request, &context, account).await?;
+    input::check_text(&request)?;
+
+    let starts_side = request.mode != EmailMode::Reply && draft.side.is_none();
+    let agent = agent_name(&state, identity.tenant, identity.agent());
+    if !request.quote.unwrap_or(!starts_side) && !draft.composition.is_forward {
+        draft.composition.quoted.clear();
+    }
+    if request.signature.unwrap_or(true) {
+        draft.composition.signature = account.signature(agent.as_deref());
+    }
+    draft.composition.is_composed = true;
+    let mut email = draft.into_email(account, agent.as_deref());
+    (email.to, email.cc, email.bcc, email.attachments) = (to, cc, bcc, files.attachments);
+    if let Some(subject) = request.subject.filter(|subject| !subject.trim().is_empty()) {
+        email.subject = subject;
+    }
+    let email = email.fit();
+    if email.omitted.recipients + email.omitted.attachments > 0 {
+        return Err(Problem::unprocessable(
+            "email_too_large",
+            "the names of the recipients or files are too long",
+        ));
+    }
+    let command = SendEmail {
+        conversation: action.conversation,
+        author,
+        body: request.body.into(),
+        email,
+        starts_side,
+        staged: files.staged,
+    };
+    action.submit(Command::SendEmail(Box::new(command))).await
+}
+
+/// Returns the same author as an ordinary message by the caller would have.
+fn author(identity: &Identity, view: &ConversationView, epoch: Option<Epoch>) -> Result<Author, Problem> {
+    if let Ok(participant @ Author::Participant { .. }) = identity.speaker(epoch, Some(view)) {
+        return Ok(participant);
+    }
+    let as_assignee = view.agent == identity.agent() || !identity.has_authority_over(Action::PostMessage, view);
+    Ok(identity.author(epoch.or(as_assignee.then_some(view.epoch)))?)
+}
+
+/// Returns the defaults for an email.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation is not visible to the caller, `unknown_entry` if `in_reply_to` is
+/// not a message, and `no_channel_account` if no mailbox can send the email.
+#[utoipa::path(
+    get, path = "/v1/conversations/{conversation}/emails/draft", tag = "messages",
+    params(("conversation" = String, Path, description = "The ID of the conversation."), DraftParams),
+    responses((status = 200, body = EmailDraft)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+)]
+async fn email_draft(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(conversation): PathParams<ConversationId>,
+    QueryParams(params): QueryParams<DraftParams>,
+) -> Reply<EmailDraft> {
+    let view = state.authorize_read(&identity, conversation).await?;
+    let mode = params.mode.unwrap_or_default();
+    let context = DraftContext::load(&state, identity.tenant, view, params.in_reply_to).await?;
+    let (account, draft) = context.draft(mode, params.account.as_deref())?;
+    let agent = agent_name(&state, identity.tenant, identity.agent());
+    let participants = context.view.features.external_participants.iter();
+    let participants = participants.filter(|_| matches!(mode, DraftMode::Reply | DraftMode::ReplyAll));
+    Ok(axum::Json(EmailDraft {
+        account: account.name.clone(),
+        from: account.sender(agent.as_deref()),
+        signature: account.signature(agent.as_deref()),
+        in_reply_to: draft.parent,
+        to: draft.to,
+        cc: draft.cc,
+        suggested: draft.suggested,
+        unverified: draft.unverified.into_iter().map(|mailbox| mailbox.address).collect(),
+        participants: participants.map(|participant| participant.name.clone()).collect(),
+        subject: draft.subject,
+        quoted: render::quotes(&context.history, &draft.composition, &[], None).text,
+        attachments: match mode {
+            DraftMode::Forward => context.forwardable().to_vec(),
+            _ => Vec::new(),
+        },
+        attachments_max_bytes: account.attachments_max_bytes(),
+    }))
+}
+
+/// Lists the mailboxes from which the caller can send email.
+///
+/// # Errors
+/// Returns `forbidden` if the caller may not write to customers.
+#[utoipa::path(
+    get, path = "/v1/email-senders", tag = "channels",
+    responses((status = 200, body = EmailSenderList)),
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+)]
+async fn email_senders(State(state): State<AppState>, Caller(identity): Caller) -> Reply<EmailSenderList> {
+    let accounts = SendingAccounts::load(&state, identity.tenant).await?;
+    let agent = agent_name(&state, identity.tenant, identity.agent());
+    let senders = accounts
+        .0
+        .iter()
+        .filter(|account| !account.paused)
+        .map(|account| EmailSender {
+            account: account.name.clone(),
+            channel: account.channel.clone(),
+            from: account.sender(agent.as_deref()),
+            signature: account.signature(agent.as_deref()),
+            attachments_max_bytes: account.attachments_max_bytes(),
+        });
+    Ok(axum::Json(EmailSenderList {
+        senders: senders.collect(),
+    }))
+}

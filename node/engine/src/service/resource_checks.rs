@@ -1,0 +1,223 @@
+//! Checks of resource changes that need more than the resource itself: the caller's access, the node's settings, the
+//! values of secrets, or other tenants' resources.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use policy::resources::{
+    Bot, ChannelAccount, Flow, Integration, LlmProvider, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
+};
+use protocol::access::{Identity, IdentityKind, Permission};
+use protocol::weak_secret::{WeakSecret, check_inbound_secret};
+use routing::ids::TenantId;
+use routing::resources::ResourceChange;
+use runtime::problem::Problem;
+use serde_json::Value;
+
+use super::AppState;
+use super::reads::load_secrets;
+use super::scope::require_all_queues;
+use crate::executor::list_resources;
+
+/// The settings that hold a destination, as a resource kind and a JSON pointer.
+const DESTINATIONS: [(&str, &str); 10] = [
+    (Webhook::KIND, "/url"),
+    (Bot::KIND, "/url"),
+    (LlmProvider::KIND, "/url"),
+    (VoiceLine::KIND, "/bridge_url"),
+    (ChannelAccount::KIND, "/email/smtp"),
+    (ChannelAccount::KIND, "/email/imap"),
+    (ChannelAccount::KIND, "/email/oauth/token_url"),
+    (ChannelAccount::KIND, "/http/send/url"),
+    (Integration::KIND, "/lookup/url"),
+    (Integration::KIND, "/notes/url"),
+];
+
+/// Checks `changes` before they are proposed, while their secrets are still in plaintext.
+///
+/// # Errors
+/// Returns `forbidden` (403), `already_exists` (409), `destination_not_allowed` or `weak_secret` (422).
+pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    check_access(by, changes)?;
+    check_destinations(state, changes)?;
+    check_inbound_secrets(state, by.tenant, changes).await?;
+    check_mailboxes(state, by, changes).await
+}
+
+/// Checks what some kinds require in addition to their write permission.
+fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for change in changes {
+        let kind = change.resource.kind.as_str();
+        if kind == RetentionRule::KIND {
+            require_all_queues(by)?;
+        }
+        // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.
+        let has_destination =
+            [Flow::KIND, Stream::KIND].contains(&kind) || DESTINATIONS.iter().any(|(other, _)| *other == kind);
+        if has_destination && change.content.is_some() && !by.has(Permission::EventsRead) {
+            return Err(Problem::forbidden(format!(
+                "{} can send conversations to another system, so saving it also requires the `events:read` permission",
+                change.resource
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the resources of type `T` that `changes` save (`Some`) or delete (`None`), by name.
+fn changed<T: Resource>(changes: &[ResourceChange]) -> BTreeMap<String, Option<T>> {
+    let of_kind = changes.iter().filter(|change| change.resource.kind == T::KIND);
+    of_kind
+        .map(|change| {
+            let content = change.content.as_ref();
+            let resource = content.and_then(|content| serde_json::from_str(&content.body).ok());
+            (change.resource.name.clone(), resource)
+        })
+        .collect()
+}
+
+/// Returns the tenant's resources of type `T` as they will be after `changes`.
+async fn resulting<T: Resource>(
+    state: &AppState,
+    tenant: TenantId,
+    changes: &[ResourceChange],
+) -> Result<Vec<(String, T)>, Problem> {
+    let stored = list_resources(&*state.backend, tenant, T::KIND).await?;
+    let mut all = BTreeMap::<String, Option<T>>::new();
+    for version in stored {
+        let resource = version.body.as_deref().and_then(|body| serde_json::from_str(body).ok());
+        all.insert(version.resource.name, resource);
+    }
+    all.extend(changed::<T>(changes));
+    Ok(all
+        .into_iter()
+        .filter_map(|(name, resource)| Some((name, resource?)))
+        .collect())
+}
+
+/// Rejects private IP addresses early, for a clear error. The check that protects the node runs on every connection.
+fn check_destinations(state: &AppState, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for change in changes {
+        let Some(content) = &change.content else { continue };
+        for (_, pointer) in DESTINATIONS.iter().filter(|(kind, _)| change.resource.kind == *kind) {
+            let body: Value = serde_json::from_str(&content.body).unwrap_or_default();
+            let url = body.pointer(pointer).and_then(Value::as_str).and_then(fixed_url);
+            state.egress.check_url(url.unwrap_or_default()).map_err(|error| {
+                Problem::unprocessable("destination_not_allowed", format!("{}: {error}", change.resource))
+            })?;
+        }
+    }
+    for (name, stream) in changed::<Stream>(changes) {
+        for server in stream.into_iter().flat_map(|stream| stream.servers) {
+            state.egress.check_url(&format!("tcp://{server}")).map_err(|error| {
+                Problem::unprocessable("destination_not_allowed", format!("stream `{name}`: {error}"))
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a plain URL, or the string literal that begins a URL expression if it includes the whole host.
+fn fixed_url(setting: &str) -> Option<&str> {
+    match setting.strip_prefix('\'') {
+        Some(rest) => rest.split('\'').next().filter(|start| start.matches('/').count() >= 3),
+        None => Some(setting),
+    }
+}
+
+/// Rejects a guessable secret that would authenticate inbound requests, whether the secret or its user changes.
+async fn check_inbound_secrets(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let kinds = [Secret::KIND, ChannelAccount::KIND, VoiceLine::KIND];
+    if !changes
+        .iter()
+        .any(|change| kinds.contains(&change.resource.kind.as_str()))
+    {
+        return Ok(());
+    }
+    // Each use is the user's kind and name, the secret's name, and whether the secret may be short.
+    let mut uses = Vec::new();
+    for (name, account) in resulting::<ChannelAccount>(state, tenant, changes).await? {
+        if let Some(secret) = account
+            .http
+            .as_ref()
+            .and_then(|http| http.secrets.get(&http.signature.secret))
+        {
+            uses.push((ChannelAccount::KIND, name.clone(), secret.clone(), false));
+        }
+        // Only a custom driver knows which of its secrets authenticate inbound requests.
+        for secret in account
+            .driver
+            .into_iter()
+            .flat_map(|driver| driver.secrets.into_values())
+        {
+            uses.push((ChannelAccount::KIND, name.clone(), secret, true));
+        }
+    }
+    for (name, line) in resulting::<VoiceLine>(state, tenant, changes).await? {
+        uses.push((VoiceLine::KIND, name, line.secret, false));
+    }
+    let secrets = changed::<Secret>(changes);
+    for (kind, name, secret, may_be_short) in uses {
+        let is_changed = changes
+            .iter()
+            .any(|change| change.resource.kind == kind && change.resource.name == name);
+        let value = match secrets.get(&secret) {
+            Some(value) => value.clone(),
+            None if is_changed => load_secrets(state, tenant, std::iter::once(secret.as_str()))
+                .await?
+                .remove(&secret),
+            None => None,
+        };
+        let weakness = value.and_then(|value| check_inbound_secret(&value.value).err());
+        if let Some(weakness) = weakness.filter(|weakness| !may_be_short || *weakness == WeakSecret::Placeholder) {
+            let detail = format!("the secret `{secret}` cannot authenticate requests to {kind} `{name}`: {weakness}");
+            return Err(Problem::unprocessable("weak_secret", detail));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects an LMTP address that another tenant has. Only the operator may add an address in another tenant's domain,
+/// because a mail server may deliver the whole domain to the cluster.
+async fn check_mailboxes(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let saved = changed::<ChannelAccount>(changes).into_values().flatten();
+    let mut claimed: Vec<String> = saved.filter_map(|account| account.email?.lmtp_address()).collect();
+    if claimed.is_empty() {
+        return Ok(());
+    }
+    let own = lmtp_addresses(state, by.tenant).await?;
+    claimed.retain(|address| !own.contains(address));
+    if claimed.is_empty() {
+        return Ok(());
+    }
+    let is_operator = matches!(by.who, IdentityKind::Operator(_));
+    let tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
+    for tenant in tenants {
+        if tenant == by.tenant {
+            continue;
+        }
+        for taken in lmtp_addresses(state, tenant).await? {
+            let conflicts =
+                |address: &&String| **address == taken || (!is_operator && domain(address) == domain(&taken));
+            if let Some(address) = claimed.iter().find(conflicts) {
+                let detail = format!(
+                    "another workspace receives email for `{address}` or its domain; ask the operator, or use `imap`"
+                );
+                return Err(Problem::new(StatusCode::CONFLICT, "already_exists", detail));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn lmtp_addresses(state: &AppState, tenant: TenantId) -> Result<Vec<String>, Problem> {
+    let accounts = resulting::<ChannelAccount>(state, tenant, &[]).await?;
+    Ok(accounts
+        .into_iter()
+        .filter_map(|(_, account)| account.email?.lmtp_address())
+        .collect())
+}
+
+fn domain(address: &str) -> &str {
+    address.rsplit_once('@').map_or(address, |(_, domain)| domain)
+}

@@ -1,0 +1,191 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { queryOptions, useQuery } from "@tanstack/react-query";
+import { Check, ChevronDown, Forward, Hourglass, Reply, ReplyAll, SendHorizontal, Split } from "lucide-react";
+import { type RefObject, useState } from "react";
+import { allAddresses } from "@/contacts/display";
+import { useContact } from "@/contacts/queries";
+import { accessTo } from "@/conversation/access";
+import { applyUpdate } from "@/conversation/operations";
+import { useQueueResources } from "@/conversation/queries";
+import { ApiError, api, customerName, errorMessage, queryClient, unwrap, useSession } from "@/data";
+import { t } from "@/i18n";
+import { Banner, Button, IconButton, Kbd, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import composer from "../Composer.module.css";
+import { type Draft, type EmailAction, hasContent, type Mode, useDrafts } from "../drafts";
+import { focusComposer } from "../focus";
+import { composeEmail } from "./compose";
+import { EmailEditor } from "./EmailEditor";
+import { type Envelope, envelopeOf, isSendable, submitEmail } from "./message";
+import { isSameAddress } from "./recipients";
+
+const ICONS = { reply: Reply, reply_all: ReplyAll, forward: Forward, side: Split };
+
+async function fetchDefaults(conversation: string, wanted: { mode: EmailAction; in_reply_to?: number }) {
+  const get = (query: typeof wanted) =>
+    unwrap(api.GET("/v1/conversations/{conversation}/emails/draft", { params: { path: { conversation }, query } }));
+  const defaults = await get(wanted);
+  if (wanted.mode !== "side" || wanted.in_reply_to !== undefined || !defaults.quoted) return defaults;
+  // A new side conversation answers no message, so its quote is tied to the one that a forward would include.
+  const in_reply_to = (await get({ mode: "forward" })).in_reply_to ?? undefined;
+  return { ...(await get({ mode: "side", in_reply_to })), in_reply_to };
+}
+
+/** The defaults follow the conversation, except that recipients must not change while the user is writing. */
+function useDefaults({ conversation, last_seq }: Conversation, mode: Mode, draft: Draft) {
+  const [version, setVersion] = useState(last_seq);
+  if (version !== last_seq && !hasContent(draft)) setVersion(last_seq);
+  const query = { mode: envelopeOf(mode, draft.email).action, in_reply_to: draft.email?.inReplyTo };
+  const target = `${conversation} ${query.mode} ${query.in_reply_to}`;
+  const options = queryOptions({
+    queryKey: ["email-draft", target, version],
+    queryFn: () => fetchDefaults(conversation, query),
+    refetchOnWindowFocus: false,
+    gcTime: 0,
+  });
+  const { data, error, refetch } = useQuery({
+    ...options,
+    placeholderData: (previous, previousQuery) => (previousQuery?.queryKey[1] === target ? previous : undefined),
+  });
+  return { defaults: data, error, refetch, load: () => queryClient.fetchQuery(options) };
+}
+
+const includes = ({ to, cc, bcc }: Envelope, address: string) =>
+  [...to, ...cc, ...bcc].some((recipient) => isSameAddress(recipient.address, address));
+
+function SideNotice({ conversation, email }: { conversation: Conversation; email: Envelope }) {
+  const contact = useContact(conversation.customer).data;
+  const name = customerName(conversation);
+  return contact && allAddresses(contact).some(({ address }) => includes(email, address)) ? (
+    <Banner tone="warning">{t("composer.email.sideToCustomer", { name })}</Banner>
+  ) : (
+    <Banner icon={Split}>{t("composer.email.sideNotice", { name })}</Banner>
+  );
+}
+
+function ActionMenu({ id, email: { action, inReplyTo, cc } }: { id: string; email: Envelope }) {
+  const shown = action === "reply_all" && !cc.length ? "reply" : action;
+  const choices =
+    action === "side" || action === "forward"
+      ? (["side", "forward"] as const)
+      : (["reply", "reply_all", "forward"] as const);
+  return (
+    <MenuTrigger>
+      <Button variant="ghost" size="sm" icon={ICONS[shown]} iconEnd={ChevronDown}>
+        {t(`composer.email.action.${action === "side" && inReplyTo ? "sideReply" : shown}`)}
+      </Button>
+      <Menu placement="top end">
+        {choices.map((choice) => (
+          <MenuItem
+            key={choice}
+            icon={ICONS[choice]}
+            onAction={() => composeEmail(id, { action: choice, inReplyTo: choice === "side" ? undefined : inReplyTo })}
+          >
+            {t(`composer.email.action.${choice}`)}
+          </MenuItem>
+        ))}
+      </Menu>
+    </MenuTrigger>
+  );
+}
+
+interface ConversationEmailProps {
+  conversation: Conversation;
+  mode: Mode;
+  /** Keeps the draft editable, but prevents sending it. */
+  isBlocked: boolean;
+  wantsFocus: RefObject<boolean>;
+}
+
+/** Edits and sends a reply by email, a forward, or an email of a side conversation. */
+export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }: ConversationEmailProps) {
+  const { conversation: id, number } = conversation;
+  const draft = useDrafts(id)[mode] ?? {};
+  const { defaults, error, refetch, load } = useDefaults(conversation, mode, draft);
+  const email = envelopeOf(mode, draft.email, defaults);
+  const dispositions = useQueueResources("disposition", conversation);
+  const { canUpdate } = accessTo(conversation, useSession());
+  const unverified = defaults?.unverified.filter((address) => includes(email, address)) ?? [];
+  const isDisabled = isBlocked || !isSendable(draft);
+
+  /** `update` waits for the email, and is dropped if that is undone or refused. */
+  async function send(update?: { status: "pending" | "resolved"; disposition?: string }) {
+    try {
+      if (isBlocked || !submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id }))) return;
+      if (!update) return focusComposer(id);
+      await applyUpdate(conversation, update);
+      // An Undo button here would replace the email's, and seem to recall it.
+      toast.success(t("composer.email.sent"), { description: t(`conversation.done.${update.status}`, { number }) });
+    } catch (failure) {
+      const isWithdrawn = failure instanceof ApiError && failure.code === "unsent_message";
+      if (isWithdrawn) toast(t("composer.email.staysOpen", { number }));
+      else toast.error(errorMessage(failure));
+    }
+  }
+
+  const notices = (
+    <>
+      {error && !isBlocked && (
+        <Banner
+          tone="danger"
+          action={
+            <Button size="sm" onPress={() => refetch()}>
+              {t("common.retry")}
+            </Button>
+          }
+        >
+          {errorMessage(error)}
+        </Banner>
+      )}
+      {mode === "side" && <SideNotice conversation={conversation} email={email} />}
+      {unverified.length > 0 && (
+        <Banner tone="warning">{t("composer.email.unverified", { addresses: unverified.join(", ") })}</Banner>
+      )}
+      {defaults && defaults.participants.length > 0 && (
+        <Banner>{t("composer.email.participants", { names: defaults.participants.join(", ") })}</Banner>
+      )}
+    </>
+  );
+  return (
+    <EmailEditor
+      id={id}
+      mode={mode}
+      conversation={conversation}
+      defaults={defaults}
+      wantsFocus={wantsFocus}
+      menu={<ActionMenu id={id} email={email} />}
+      notices={notices}
+      onSend={send}
+    >
+      <span className={composer.shortcut}>
+        <Kbd shortcut="mod+enter" />
+      </span>
+      <Button size="sm" variant="primary" icon={SendHorizontal} isDisabled={isDisabled} onPress={() => send()}>
+        {t(`composer.send.${mode}`)}
+      </Button>
+      {canUpdate && !conversation.live && (
+        <MenuTrigger>
+          <IconButton
+            size="sm"
+            variant="primary"
+            icon={ChevronDown}
+            label={t("composer.email.sendOptions")}
+            isDisabled={isDisabled}
+          />
+          <Menu placement="top end">
+            <MenuItem icon={Hourglass} onAction={() => send({ status: "pending" })}>
+              {t("composer.email.sendPending")}
+            </MenuItem>
+            <MenuItem icon={Check} onAction={() => send({ status: "resolved" })}>
+              {t("composer.email.sendResolve")}
+            </MenuItem>
+            {dispositions.map(({ name }) => (
+              <MenuItem key={name} icon={Check} onAction={() => send({ status: "resolved", disposition: name })}>
+                {t("composer.email.sendResolveAs", { name })}
+              </MenuItem>
+            ))}
+          </Menu>
+        </MenuTrigger>
+      )}
+    </EmailEditor>
+  );
+}

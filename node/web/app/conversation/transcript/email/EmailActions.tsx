@@ -1,0 +1,143 @@
+import type { TranscriptEntry } from "@kaiwa/sdk";
+import { useMutation } from "@tanstack/react-query";
+import { Copy, Download, Ellipsis, Eraser, Forward, Reply, ReplyAll, Type } from "lucide-react";
+import { useState } from "react";
+import type { EmailAction } from "@/composer/drafts";
+import { composeEmail } from "@/composer/email/compose";
+import { prepareReply } from "@/composer/send";
+import { api, errorMessage, unwrap, useCan, useConversation, useSession } from "@/data";
+import { t } from "@/i18n";
+import { Banner, Button, copyText, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger } from "@/ui";
+import { accessTo } from "../../access";
+import { RedactDialog } from "../../dialogs/RedactDialog";
+import { downloadFile } from "../Attachment";
+import { type EmailRow, fileEntryOf, toneOf } from "../rows";
+import styles from "./Email.module.css";
+
+const ICONS = { reply: Reply, reply_all: ReplyAll, side: Reply, forward: Forward };
+
+/** Returns the ways in which the user can answer an email. */
+function useAnswers({ entry, email }: EmailRow): EmailAction[] {
+  const session = useSession();
+  const current = useConversation(entry.conversation).data;
+  if (!current || current.merged_into || current.spam || current.quarantine) return [];
+  if (!accessTo(current, session).canReply) return [];
+  // An ordinary reply goes to the customer, whoever wrote the email.
+  if (email.side != null || toneOf(entry) === "thirdParty") return ["side", "forward"];
+  if (current.live) return ["forward"];
+  return email.to.length + email.cc.length > 1 ? ["reply", "reply_all", "forward"] : ["reply", "forward"];
+}
+
+interface EmailActionsProps {
+  row: EmailRow;
+  text: string;
+  /** Absent if the email has no HTML. */
+  format?: { isPlain: boolean; toggle: () => void };
+}
+
+/** The buttons and the menu in an email's header. */
+export function EmailActions({ row, text, format }: EmailActionsProps) {
+  const { entry, email, files = [] } = row;
+  const canRedact = useCan("data:erase");
+  const [redacting, setRedacting] = useState<TranscriptEntry>();
+  const answers = useAnswers(row);
+  const answer = (action: EmailAction) =>
+    composeEmail(
+      entry.conversation,
+      action === "side" && email.side == null
+        ? { action, to: [email.from], subject: email.subject }
+        : { action, inReplyTo: email.of },
+    );
+  const original = fileEntryOf(row, email.original);
+  return (
+    <div className={styles.actions}>
+      {answers.map((action) => (
+        <IconButton
+          key={action}
+          size="sm"
+          icon={ICONS[action]}
+          label={t(`email.action.${action}`)}
+          className={styles.answer}
+          onPress={() => answer(action)}
+        />
+      ))}
+      <MenuTrigger>
+        <IconButton size="sm" icon={Ellipsis} label={t("conversation.messageActions")} />
+        <Menu placement="bottom end">
+          {answers.map((action) => (
+            <MenuItem key={action} icon={ICONS[action]} onAction={() => answer(action)}>
+              {t(`email.action.${action}`)}
+            </MenuItem>
+          ))}
+          {answers.length > 0 && <MenuSeparator />}
+          <MenuItem icon={Copy} onAction={() => copyText(text)}>
+            {t("common.copy")}
+          </MenuItem>
+          {format && (
+            <MenuItem icon={Type} onAction={format.toggle}>
+              {t(format.isPlain ? "email.action.html" : "email.action.text")}
+            </MenuItem>
+          )}
+          {original && (
+            <MenuItem icon={Download} onAction={() => email.original && downloadFile(email.original)}>
+              {t("email.action.original")}
+            </MenuItem>
+          )}
+          {canRedact &&
+            [entry, ...files.filter((file) => file !== original)].map((target) => (
+              <MenuItem key={target.seq} icon={Eraser} isDanger onAction={() => setRedacting(target)}>
+                {target.content.kind === "file"
+                  ? t("email.action.redactFile", { name: target.content.name })
+                  : t("conversation.redact.title")}
+              </MenuItem>
+            ))}
+        </Menu>
+      </MenuTrigger>
+      {redacting && <RedactDialog entry={redacting} onClose={() => setRedacting(undefined)} />}
+    </div>
+  );
+}
+
+/** Why an email did not reach some of its recipients, or may not have. */
+export function DeliveryFailure({ row }: { row: EmailRow }) {
+  const { entry, email, failures = [] } = row;
+  const { conversation, content } = entry;
+  const resend = useMutation({
+    mutationFn: async () => {
+      if (content.kind !== "message") return;
+      const { to, cc, bcc, subject } = email;
+      const attachments = email.attachments.filter(({ inline }) => !inline).map(({ file }) => file);
+      await prepareReply(conversation);
+      await unwrap(
+        api.POST("/v1/conversations/{conversation}/emails", {
+          params: { path: { conversation } },
+          // The history may have grown by emails that these recipients must not see.
+          body: { to, cc, bcc, subject, attachments, body: content.body, quote: false },
+        }),
+      );
+    },
+  });
+  const canResend = useAnswers(row).includes("reply") && content.kind === "message" && "agent" in content.author;
+  const isUnknown = failures.every(({ unconfirmed }) => unconfirmed);
+  const recipients = email.to.length + email.cc.length + email.bcc.length;
+  return (
+    <Banner
+      tone={isUnknown ? "warning" : "danger"}
+      title={isUnknown ? t("conversation.notConfirmed") : t("email.notDelivered", { recipients })}
+      action={
+        canResend &&
+        !resend.isSuccess && (
+          <Button size="sm" isPending={resend.isPending} onPress={() => resend.mutate()}>
+            {t("email.sendAgain", { recipients })}
+          </Button>
+        )
+      }
+    >
+      {isUnknown && <p>{t("email.unknownHint")}</p>}
+      {[...new Set(failures.map(({ why }) => why))].map((reason) => (
+        <p key={reason}>{reason}</p>
+      ))}
+      {resend.error && <p>{errorMessage(resend.error)}</p>}
+    </Banner>
+  );
+}

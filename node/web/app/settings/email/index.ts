@@ -1,0 +1,3 @@
+export { ConnectPage } from "./ConnectPage";
+export { MailboxesPage } from "./MailboxesPage";
+export { MailboxPage } from "./MailboxPage";

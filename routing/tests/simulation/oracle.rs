@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use routing::command::{Author, Body, Command, Envelope, IdempotencyKey, Timer};
 use routing::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event, Receipt};
+use routing::helpdesk::MergeDirection;
 use routing::ids::{AgentId, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use routing::invariants::{self, History, Violation};
 use routing::rejection::Rejection;
@@ -54,6 +55,8 @@ pub(super) struct Oracle {
     /// The queue in which each conversation last waited.
     waits_in: BTreeMap<ConversationId, QueueId>,
     customers: BTreeMap<ConversationId, CustomerId>,
+    /// The target of each merged conversation.
+    merged_into: BTreeMap<ConversationId, ConversationId>,
     /// The current assignee and epoch of each conversation.
     owners: BTreeMap<ConversationId, (AgentId, Epoch)>,
     epochs: BTreeMap<ConversationId, Epoch>,
@@ -280,19 +283,43 @@ impl Oracle {
     /// Checks that the message in a transcript entry was sent to that conversation by a client, and that it appears
     /// only once.
     fn learn_entry(&mut self, entry: &Entry) -> Result<(), Violation> {
+        match entry.kind {
+            EntryKind::Merged {
+                conversation,
+                direction: MergeDirection::Into,
+                ..
+            } => _ = self.merged_into.insert(entry.conversation, conversation),
+            EntryKind::Reopened => _ = self.merged_into.remove(&entry.conversation),
+            _ => {}
+        }
         let body = match &entry.kind {
             EntryKind::Message { author, .. } if *author == Author::System => return Ok(()),
             EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => body,
             _ => return Ok(()),
         };
         let to = self.sent.get(&body.text);
-        must('F', to == Some(&entry.conversation), || {
-            format!("{entry:?} was sent to {to:?}")
-        })?;
+        must(
+            'F',
+            to.is_some_and(|to| *to == entry.conversation || self.follows_merge(*to, entry)),
+            || format!("{entry:?} was sent to {to:?}"),
+        )?;
         let before = self.appeared.insert(body.text.clone(), entry.seq);
         must('A', before.is_none(), || {
             format!("{entry:?} appeared before, as {before:?}")
         })
+    }
+
+    /// Returns whether `entry` is a customer's message in a conversation of their own into which `source` was merged.
+    fn follows_merge(&self, source: ConversationId, entry: &Entry) -> bool {
+        let targets = std::iter::successors(self.merged_into.get(&source), |id| self.merged_into.get(*id));
+        matches!(
+            entry.kind,
+            EntryKind::Message {
+                author: Author::Customer,
+                ..
+            }
+        ) && self.customers.get(&source) == self.customers.get(&entry.conversation)
+            && targets.take(self.merged_into.len()).any(|id| *id == entry.conversation)
     }
 
     /// Checks that an applied message is in the transcript at the position given in its receipt.

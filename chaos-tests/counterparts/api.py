@@ -19,8 +19,9 @@ from pathlib import Path
 
 from node import ROOT, Node, wait_for
 
-# Excluded because these operations disrupt the node under test or change cluster membership.
-NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoints)"
+# Excluded because these operations disrupt the node under test or change cluster membership. `backup-object` takes
+# objects from a backup's catalog, so it reports a generated one as a failure of the archive.
+NOT_ASKED = r"^/v1/admin/(cluster/(backup-object|init|nodes|shards|version)|node/drain|failpoints)"
 
 # These run with an owner's session cookie, because a supervisor's token has no session and lacks their permissions.
 WITH_SESSION = r"/v1/(session|holds|contact-export|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)|(contacts|conversations)/.*/(export|hold|redact)$)"
@@ -84,7 +85,12 @@ RULES = [
     "bytes and no control characters",
     "passkey_rejected",
     "passkeys_unavailable",
-    "this is not a valid email address",
+    "is not a valid email address",
+    "this sign-in has expired",
+    "needs a person's credential",
+    "unknown time zone",
+    "the mailbox does not use OAuth",
+    "this must be a path on this site",
     "each priority's accumulation rate must be at least that of the priority below it",
     "invalid filter: ",
     "a view's name must be one line of text",
@@ -101,7 +107,7 @@ RULES = [
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(resources|flows/try)"
+RESOURCE_PATHS = r"/(resources|mailboxes|flows/try)"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 # Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The
@@ -166,7 +172,7 @@ def configuration(node, tenant):
         own = next(each["id"] for each in node.ask("GET", "/v1/admin/tenants")["tenants"] if each["name"] == f"spare-{number}")
         text += f'[[operations]]\ninclude-name = "{operation}"\nparameters = {{ "path.tenant" = "{own}", "query.confirm" = "spare-{number}" }}\n'
     # An import reports invalid lines in a successful response.
-    text += '[[operations]]\ninclude-path-regex = "/import/conversations$"\nchecks.negative_data_rejection.enabled = false\n'
+    text += '[[operations]]\ninclude-path-regex = "/import/conversations$"\ngeneration.mode = "positive"\n'
     return text
 
 

@@ -61,6 +61,8 @@ enum Command {
     FindMax(find_max::FindMaxArgs),
     /// Measure WebSocket messaging between customers and agents on a local three-node cluster
     Messages(messages::MessagesArgs),
+    /// Measure how much message throughput automation rules and SLAs cost
+    Automation(messages::automation::AutomationArgs),
     /// Count the CPU instructions that a node executes per message, using callgrind
     Instructions(messages::instructions::InstructionsArgs),
     #[command(flatten)]
@@ -78,6 +80,7 @@ fn main() -> ExitCode {
         Command::Compare(args) => compare::run(&args),
         Command::FindMax(args) => find_max::run(&args),
         Command::Messages(args) => messages::run(&args).map(code),
+        Command::Automation(args) => messages::automation::run(&args).map(code),
         Command::Instructions(args) => messages::instructions::run(&args).map(code),
         Command::Mode(mode) => modes::run(&mode),
         Command::Sim(args) => sim::run(&args).map(code),

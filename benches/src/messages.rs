@@ -3,6 +3,7 @@
 //! Customers and agents connect to different nodes over WebSocket and send messages in both directions. The schedule is
 //! open-loop, so it does not wait for responses.
 
+pub(crate) mod automation;
 mod connection;
 mod drive;
 mod fixture;
@@ -78,6 +79,33 @@ pub(crate) struct MessagesArgs {
 }
 
 impl MessagesArgs {
+    /// Validates the arguments, and returns the runtime for the clients.
+    fn runtime(&self) -> Result<tokio::runtime::Runtime> {
+        ensure!(self.conversations > 0, "--conversations must be at least 1");
+        ensure!(
+            self.rate > 0.0 && self.seconds > 0,
+            "--rate and --seconds must be greater than 0"
+        );
+        ensure!(
+            self.bytes <= routing::limits::BODY_MAX_BYTES,
+            "--bytes exceeds the message size limit of 32 KiB"
+        );
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            // The sender has its own thread. More workers would only compete with the nodes for CPU.
+            .worker_threads(1)
+            .enable_all()
+            .build()?;
+        Ok(runtime)
+    }
+
+    fn population(&self) -> Population {
+        Population {
+            conversations: self.conversations,
+            per_customer: self.per_customer.into(),
+            per_agent: self.per_agent.into(),
+        }
+    }
+
     fn plan(&self, run: u64, rate: f64) -> Plan {
         Plan {
             run,
@@ -98,21 +126,7 @@ impl MessagesArgs {
 ///
 /// Fails if an argument is out of range or the cluster cannot be started or queried.
 pub(crate) fn run(args: &MessagesArgs) -> Result<bool> {
-    ensure!(args.conversations > 0, "--conversations must be at least 1");
-    ensure!(
-        args.rate > 0.0 && args.seconds > 0,
-        "--rate and --seconds must be greater than 0"
-    );
-    ensure!(
-        args.bytes <= routing::limits::BODY_MAX_BYTES,
-        "--bytes exceeds the message size limit of 32 KiB"
-    );
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        // The sender has its own thread. More workers would only compete with the nodes for CPU.
-        .worker_threads(1)
-        .enable_all()
-        .build()?;
-    runtime.block_on(measure(args))
+    args.runtime()?.block_on(measure(args))
 }
 
 /// Returns the path of the `kaiwa` binary: `named` if given, otherwise the one in this program's directory.
@@ -132,16 +146,11 @@ pub(crate) fn binary(named: Option<&Path>) -> Result<PathBuf> {
 async fn measure(args: &MessagesArgs) -> Result<bool> {
     let temporary = tempfile::tempdir()?;
     let dir = args.dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let crowd = Population {
-        conversations: args.conversations,
-        per_customer: args.per_customer.into(),
-        per_agent: args.per_agent.into(),
-    };
     let options = LocalOptions {
         shards: 4,
         ..LocalOptions::new(binary(args.binary.as_deref())?, &dir, fixture::NODES as u64)
     };
-    let stage = MessageFixture::set(options, crowd)
+    let stage = MessageFixture::set(options, args.population())
         .await
         .context("failed to set up the cluster")?;
     let pids: Vec<u32> = stage

@@ -93,6 +93,8 @@ RULES = [
     "this must be a path on this site",
     "each priority's accumulation rate must be at least that of the priority below it",
     "invalid filter: ",
+    "`conditions` is invalid",
+    "cannot test `",
     "a view's name must be one line of text",
     "number of saved views",
     "a company's name must have",

@@ -170,13 +170,17 @@ class Cluster:
         """The nodes whose processes are running."""
         return [node for node in self.nodes if self.processes[node.number].poll() is None]
 
-    def kill_the_leader(self):
-        """Sends SIGKILL to the leader of the tenant's shard and returns its node ID."""
+    def leader(self):
+        """Returns the ID of the node that leads the tenant's shard."""
         def leads():
             shards = self.up[0].ask("GET", "/v1/admin/cluster/status")["shards"]
             return next(shard["leader"] for shard in shards if shard["shard"] == self.shard)
 
-        leader = until("the shard has a leader", leads)
+        return until("the shard has a leader", leads)
+
+    def kill_the_leader(self):
+        """Sends SIGKILL to the leader of the tenant's shard and returns its node ID."""
+        leader = self.leader()
         self.processes[leader].kill()
         self.processes[leader].wait()
         return leader

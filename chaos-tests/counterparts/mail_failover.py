@@ -133,6 +133,10 @@ def exchange(cluster, relay, say, total):
         try:
             for tenth in range(1, 11):
                 reach(total * tenth // 10)
+                if tenth in (1, 2):
+                    # A planned transfer must not interrupt any reply.
+                    cluster.up[0].ask("POST", f"/v1/admin/cluster/shards/{cluster.shard}/leader", {"node": cluster.leader() % 3 + 1})
+                    say("transferred leadership")
                 if tenth in (3, 6):
                     kills.append(time.time())
                     leader = cluster.kill_the_leader()

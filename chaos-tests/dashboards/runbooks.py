@@ -733,6 +733,35 @@ def export_blocked(cluster):
         reconfigure(node)
 
 
+def slas_breached(cluster):
+    node, path = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}/policy"
+    policy = node.ask("GET", path)["policy"]
+    node.ask("PUT", path, policy | {"slas": [{"name": "Impossible", "first_response_ms": 1}]})
+    for number in range(12):
+        token = cluster.token("customer", f"impatient-{number}")
+        conversation = cluster.call("POST", "/v1/conversations", token, {"channel": "web_chat"})[1]["receipt"]["conversation"]
+        # Prometheus must have seen the counter before it can see an increase.
+        assert until(lambda: cluster.asked("kaiwa_sla_results_total"), 30) is not None, "no breach was counted"
+        cluster.call("POST", f"/v1/conversations/{conversation}/close", token, {})
+    yield
+    node.ask("PUT", path, policy)
+
+
+def rule_fails(cluster):
+    node, tenant = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}"
+    rule = {"title": "Broken", "trigger": {"type": "message_received"}, "actions": [{"type": "add_note", "text": "{{ field_missing }}"}]}
+    node.ask("PUT", f"{tenant}/resources/automation_rule/broken", rule)
+    assert until(lambda: cluster.asked("kaiwa_automation_runs_total"), 30) is not None, "the rule did not start"
+    token = cluster.token("customer", "automated")
+    conversation = cluster.call("POST", "/v1/conversations", token, {"channel": "web_chat"})[1]["receipt"]["conversation"]
+    for _ in range(15):
+        cluster.call("POST", f"/v1/conversations/{conversation}/messages", token, {"body": {"text": "Hello"}})
+    yield
+    assert "field_missing" in json.dumps(node.ask("GET", f"{tenant}/automation/stats")), "the statistics do not explain the failure"
+    node.ask("PUT", f"{tenant}/resources/automation_rule/broken", rule | {"enabled": False})
+    cluster.call("POST", f"/v1/conversations/{conversation}/close", token)
+
+
 def new_node_freezes(cluster):
     first = cluster.nodes[0]
     node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
@@ -817,6 +846,8 @@ WALKS = {
     "KaiwaIndexLagHigh": search_engine_down,
     "KaiwaIndexErrors": search_engine_down,
     "KaiwaAnalyticsExportLagHigh": export_blocked,
+    "KaiwaSlaAttainmentLow": slas_breached,
+    "KaiwaAutomationFailing": rule_fails,
     "KaiwaCatchUpStalled": new_node_freezes,
     # Must run last. A node that replayed its log without the failpoint would accept the commands that the others rejected.
     "KaiwaCommandsUndecryptable": commands_undecryptable,

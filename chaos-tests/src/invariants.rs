@@ -1,4 +1,4 @@
-//! The correctness invariants that every chaos run is checked against. Each is identified by a letter from A to R and
+//! The correctness invariants that every chaos run is checked against. Each is identified by a letter from A to S and
 //! has its own module.
 //!
 //! Each check inspects the [`Evidence`] of a run and reports how many items it examined. An invariant that a scenario
@@ -35,12 +35,13 @@ mod o_channels;
 mod p_messages_shown;
 mod q_replies_delivered;
 mod r_archive;
+mod s_automation;
 #[cfg(test)]
 mod tests;
 
 /// A correctness property that must hold in every chaos run.
 pub struct Invariant {
-    /// The letter from A to R that identifies the invariant in reports.
+    /// The letter from A to S that identifies the invariant in reports.
     pub letter: char,
     /// A one-line statement of the invariant, for reports.
     pub name: &'static str,
@@ -62,7 +63,7 @@ pub const NOTHING_TO_CHECK: &str = "the run produced no data to check for this i
 /// result.
 pub const OUT_OF_BUDGET: &str = "the search ran out of its budget";
 
-/// All invariants, in order from A to R.
+/// All invariants, in order from A to S.
 pub const ALL: &[Invariant] = &[
     Invariant {
         letter: 'A',
@@ -153,6 +154,11 @@ pub const ALL: &[Invariant] = &[
         letter: 'R',
         name: "every acknowledged message stays readable exactly once, and findable, on every node until it is erased",
         check: r_archive::check,
+    },
+    Invariant {
+        letter: 'S',
+        name: "every SLA alert and every run of an automation rule occurs exactly once",
+        check: s_automation::check,
     },
 ];
 

@@ -8,7 +8,7 @@
 //!                            └──────► oracle ◄────────┘
 //!                                       │ evidence
 //!                                       ▼
-//!                                   invariants A–R ─► report
+//!                                   invariants A–S ─► report
 //! ```
 //!
 //! In a run, simulated customers, agents and readers ([`clients`]) record their requests and the responses
@@ -38,6 +38,7 @@
 //! deterministic simulations are in the tests of the `routing` and `cluster` crates, and load tests are in `benches`.
 
 pub mod archive;
+pub mod automation;
 pub mod backlog;
 pub mod bucket;
 pub mod client_log;

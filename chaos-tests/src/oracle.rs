@@ -73,7 +73,7 @@ fn for_customer(content: &Value) -> bool {
         Some("participant_joined" | "participant_left") => {
             matches!(content["as_role"].as_str(), Some("conference" | "barge"))
         }
-        kind => !matches!(kind, Some("note" | "moved" | "whisper" | "rated" | "took_over")),
+        kind => !matches!(kind, Some("note" | "moved" | "whisper" | "rated" | "took_over" | "sla")),
     }
 }
 
@@ -234,6 +234,8 @@ pub struct Evidence {
     pub deliveries: Option<Deliveries>,
     /// The result of reading and searching archived conversations, or `None` if the run has no workload for the archive.
     pub archive: Option<ArchiveEvidence>,
+    /// The SLA alerts and rule runs of each conversation, or `None` if the run has no workload for them.
+    pub automation: Option<BTreeMap<String, crate::automation::EntryCounts>>,
     /// The assignee's ID for each assigned or paused conversation at the end of the run, according to the cluster.
     pub owners: BTreeMap<ConversationId, String>,
     /// The longest time for which the cluster was unavailable. Timers cannot fire during an outage, so the checks allow
@@ -297,6 +299,7 @@ impl Evidence {
             channels: None,
             deliveries: None,
             archive: None,
+            automation: None,
             owners,
             outage,
             watched: None,

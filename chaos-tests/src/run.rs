@@ -15,6 +15,7 @@ use anyhow::{Context, Result, ensure};
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
+use crate::automation::AutomationWorkload;
 use crate::deliveries;
 use crate::faults::{self, Fault, FaultRng, Impact, Kind};
 use crate::history;
@@ -59,6 +60,9 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
     let mut testbed = Testbed::start(arena_options(scenario, options))
         .await
         .context("failed to start the test cluster")?;
+    if scenario.name == crate::scenarios::AUTOMATION {
+        testbed.automation = Some(AutomationWorkload::start(&testbed.world).await?);
+    }
     let mut play = RunState::new(scenario, options)?;
     let recorder = testbed.clients.recorder.clone();
     testbed.clients.wait_until_owned(testbed.options.customers / 2).await?;
@@ -346,6 +350,9 @@ impl RunState {
         if let Some(archive) = &mut testbed.archive {
             archive.stop().await?;
         }
+        if let Some(automation) = &mut testbed.automation {
+            automation.settle().await?;
+        }
         self.note("adding an agent to handle the backlog")?;
         testbed.provider.serve_backlog(&mut testbed.world).await?;
         testbed.world.wait_quiet(WAIT_TIMEOUT).await?;
@@ -385,6 +392,9 @@ impl RunState {
         evidence.files = Some(testbed.platform.read_files(&mut testbed.world).await?);
         if let Some(archive) = &mut testbed.archive {
             evidence.archive = Some(archive.check(&mut testbed.world).await?);
+        }
+        if let Some(automation) = &mut testbed.automation {
+            evidence.automation = Some(automation.settle().await?);
         }
         evidence.watched = Some(testbed.watch.watched());
         evidence.distrust = testbed.distrust.clone();

@@ -59,6 +59,7 @@ impl Scenario {
 
 /// The name of the short scenario that runs in CI.
 pub const SMOKE: &str = "smoke";
+pub(crate) const AUTOMATION: &str = "automation";
 const ARCHIVE: &str = "archive";
 const ARCHIVE_BUCKET: &str = "archive-bucket";
 
@@ -103,6 +104,18 @@ pub const ALL: &[Scenario] = &[
             ("kill-all", 2),
             ("torn-write", 2),
             ("leader-transfer", 2),
+        ],
+    },
+    Scenario {
+        name: AUTOMATION,
+        about: "SLA alerts and automation rules while their leader is killed",
+        disks: &[PLAIN, PLAIN, PLAIN],
+        clocks: &[],
+        faults: &[
+            ("kill-rule-leader", 8),
+            ("kill-rolling", 1),
+            ("kill-all", 1),
+            ("pause", 1),
         ],
     },
     Scenario {

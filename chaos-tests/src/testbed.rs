@@ -115,6 +115,8 @@ pub struct Testbed {
     pub provider: Provider,
     /// The clients that close and edit conversations for invariant R, if the run has them.
     pub archive: Option<ArchiveWorkload>,
+    /// The workload of invariant S, if the run has one.
+    pub automation: Option<crate::automation::AutomationWorkload>,
     /// The bucket that holds the archive, if the run has one.
     pub bucket: Option<Bucket>,
     /// The monitor that samples the nodes' status and metrics.
@@ -194,6 +196,7 @@ impl Testbed {
             platform,
             provider,
             archive,
+            automation: None,
             bucket,
             watch,
             options,

@@ -229,20 +229,24 @@ impl World {
     /// # Errors
     /// Returns an error if there is no such leader within 20 seconds.
     pub async fn leader(&mut self) -> Result<u64> {
+        self.leader_of(1).await
+    }
+
+    pub(crate) async fn leader_of(&mut self, shard: u32) -> Result<u64> {
         let until = Instant::now() + Duration::from_secs(20);
         loop {
             for id in self.cluster.running() {
                 let Ok(status) = self.cluster.status(id).await else {
                     continue;
                 };
-                if let Some(leader) = status.leader(1)
+                if let Some(leader) = status.leader(shard)
                     && self.cluster.running().contains(&leader)
                 {
                     return Ok(leader);
                 }
             }
             if Instant::now() > until {
-                bail!("shard 1 did not elect a leader within 20 s");
+                bail!("shard {shard} did not elect a leader within 20 s");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

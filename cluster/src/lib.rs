@@ -55,6 +55,7 @@ pub mod error;
 pub mod format;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
+pub mod handover;
 mod identity;
 mod known_bugs;
 pub mod limits;

@@ -194,6 +194,7 @@ impl Replica {
         if !self.responsive_voters().contains(&to.0) {
             return ChangeResponse::Failed(format!("node {to} is not responding"));
         }
+        let _handover = self.handover.begin().await;
         match self
             .transfer_leadership(to, TransferReason::Requested, Instant::now() + STEP / 2)
             .await

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use crate::clock::{ShardClock, WallClock};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::error::{InvalidCommand, StartError};
+use crate::handover::Handover;
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::log_retention::{LogRetention, RetentionPolicy};
 use crate::proposer::{Answer, Proposer, answer_within};
@@ -121,6 +122,7 @@ pub(crate) struct Replica {
     /// Reads on a follower that are waiting for the leader to report which log index they must wait for (the read
     /// index).
     pub(crate) questions: Rounds,
+    pub(crate) handover: Handover,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
     /// The shard's Raft log. The reference is weak so that it does not keep the log open.
@@ -219,6 +221,7 @@ impl Replica {
             promised,
             rounds: Rounds::default(),
             questions: Rounds::default(),
+            handover: Handover::default(),
             digests,
             links,
             log: log_engine,

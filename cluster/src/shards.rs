@@ -912,6 +912,12 @@ impl Shards {
         self.inner.change(shard, ChangeFrame::Transfer(to)).await
     }
 
+    /// Delays rebalancing, draining and requested transfers of `shard` while a side effect is in progress. Returns
+    /// `None` if such a transfer has begun, or if this node has no open replica.
+    pub fn hold_leadership(&self, shard: ShardId) -> Option<crate::handover::LeadershipHold> {
+        self.inner.replica(shard)?.handover.hold()
+    }
+
     /// Drains this node by transferring leadership of every shard that it leads to another voter.
     ///
     /// # Errors
@@ -925,6 +931,7 @@ impl Shards {
             if replica.leader() != Some(self.inner.node) {
                 continue;
             }
+            let _handover = replica.handover.begin().await;
             let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
             let done = replica
                 .transfer_leadership_to_any(TransferReason::Drain, deadline)

@@ -28,6 +28,11 @@ name = "second"
 [fallback]
 queues = ["first"]
 
+[[sla]]
+name = "impossible"
+first_response = "1ms"
+conditions.all = [{ field = "attribute.topic", operator = "is", values = ["delivery"] }]
+
 [[agent]]
 name = "aiko"
 queues = ["first"]
@@ -329,6 +334,11 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
         .await;
     chat.does("sue", "merge", json!({"source": started["receipt"]["conversation"]}))
         .await;
+    let escalate = json!({"title": "Escalate", "actions": [{"type": "set_priority", "priority": 8}]});
+    chat.nodes
+        .admin(Method::PUT, "resources/macro/escalate", Some(escalate))
+        .await;
+    chat.does("sue", "macros", json!({"macro": "escalate"})).await;
     chat.compare("snoozed by staff and merged").await;
 
     let document = chat.nodes.call(Method::GET, "../openapi.json", "", None).await.1;

@@ -40,6 +40,13 @@ fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
     (done.status.success(), String::from_utf8_lossy(&said).into_owned())
 }
 
+async fn recorded_runs(nodes: &Nodes) -> Vec<serde_json::Value> {
+    let history = nodes.cluster.admin(2, Method::GET, "/v1/admin/cluster/backups", None);
+    let history = history.await.unwrap();
+    let backups = history["backups"].as_array().unwrap();
+    backups.iter().map(|backup| backup["run"].clone()).collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_is_restored_from_backup_after_losing_all_data() {
     let mut nodes = Nodes::with_tenant(3, POLICY).await;
@@ -78,6 +85,10 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     assert!(!done && said.contains("another key"), "{said}");
     assert_create_refused(&nodes, OTHER_SECRET, &[&backup], "another key");
     assert_create_refused(&nodes, "", &[&backup], "set KAIWA_BACKUP_KEY");
+    let runs = recorded_runs(&nodes).await;
+    let succeeded = Vec::from_iter(runs.iter().map(|run| run["error"].is_null()));
+    assert_eq!(succeeded, [false, false, true, true, true, false, true], "{runs:?}");
+    assert_eq!(runs[2]["location"], backup);
 
     // A full backup changes the key. It is restored at the end.
     let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &rotated, "--full"]);
@@ -95,6 +106,7 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
 
     let all = restored(&mut nodes, &backup, &[1, 2, 3], &[]).await;
     assert!(all.contains("kept") && all.contains("another"), "{all}");
+    assert!(recorded_runs(&nodes).await.is_empty(), "a new cluster has no backups");
     assert_eq!(texts(&nodes, &path, &ann).await, ["before the first", "after it"]);
     say(&nodes, &format!("{path}/messages"), "in the new cluster").await;
     assert_create_refused(&nodes, SECRET, &[&backup], "of another cluster");

@@ -38,6 +38,6 @@ export default defineConfig({
   },
   server: {
     host: "127.0.0.1",
-    proxy: { "^/(v1/|web/|console|admin|email-frame|openapi.json)": { target: node, ws: true } },
+    proxy: { "^/(v1/|web/|email-frame|openapi.json)": { target: node, ws: true } },
   },
 });

@@ -479,3 +479,45 @@ tests:
               summary: The Parquet export on a is behind
               runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
       - { eval_time: 265m, alertname: KaiwaAnalyticsExportLagHigh }
+
+  - name: frequent SLA breaches fire an alert, but a small share or number does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_sla_results_total{tenant="acme", policy="VIP", metric="resolution", result="met"}', values: '0+2x60' }
+      - { series: 'kaiwa_sla_results_total{tenant="acme", policy="VIP", metric="resolution", result="breached"}', values: '0+1x60' }
+      - { series: 'kaiwa_sla_results_total{tenant="busy", policy="VIP", metric="resolution", result="met"}', values: '0+9x60' }
+      - { series: 'kaiwa_sla_results_total{tenant="busy", policy="VIP", metric="resolution", result="breached"}', values: '0+1x60' }
+      - { series: 'kaiwa_sla_results_total{tenant="quiet", policy="VIP", metric="resolution", result="breached"}', values: '0 2x59' }
+    alert_rule_test:
+      - eval_time: 50m
+        alertname: KaiwaSlaAttainmentLow
+        exp_alerts:
+          - exp_labels: { tenant: acme, policy: VIP, metric: resolution, severity: ticket }
+            exp_annotations:
+              summary: acme meets less than 80% of the resolution targets of VIP
+              runbook: docs/operators/runbooks.md#kaiwaslaattainmentlow
+
+  - name: failing, stuck and late automation rules fire an alert, but a few failures do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_automation_runs_total{tenant="acme", outcome="failed"}', values: '0+2x30' }
+      - { series: 'kaiwa_automation_runs_total{tenant="quiet", outcome="failed"}', values: '0+0.5x30' }
+      - { series: 'kaiwa_automation_errors_total{instance="a"}', values: '0+6x30' }
+      - { series: 'kaiwa_automation_triggers_total{instance="b", timing="late"}', values: '0+1x30' }
+      - { series: 'kaiwa_automation_triggers_total{instance="c", timing="on_time"}', values: '0+100x30' }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: KaiwaAutomationFailing
+        exp_alerts:
+          - exp_labels: { tenant: acme, severity: ticket }
+            exp_annotations:
+              summary: Automation rules of acme fail or run late
+              runbook: docs/operators/runbooks.md#kaiwaautomationfailing
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: Automation rules of a fail or run late
+              runbook: docs/operators/runbooks.md#kaiwaautomationfailing
+          - exp_labels: { instance: b, severity: ticket }
+            exp_annotations:
+              summary: Automation rules of b fail or run late
+              runbook: docs/operators/runbooks.md#kaiwaautomationfailing

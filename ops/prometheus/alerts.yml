@@ -286,6 +286,16 @@ groups:
         annotations:
           summary: 'The Parquet export on {{ $labels.instance }} is behind'
           runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
+      - alert: KaiwaAutomationFailing
+        expr: >-
+          sum by (tenant) (increase(kaiwa_automation_runs_total{outcome="failed"}[15m])) > 10
+          or sum by (instance) (increase(kaiwa_automation_errors_total[15m])) > 20
+          or sum by (instance) (increase(kaiwa_automation_triggers_total{timing!="on_time"}[5m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Automation rules of {{ $labels.tenant }}{{ $labels.instance }} fail or run late'
+          runbook: docs/operators/runbooks.md#kaiwaautomationfailing
   - name: kaiwa-security
     rules:
       - alert: KaiwaSignInFailuresHigh
@@ -367,3 +377,10 @@ groups:
         annotations:
           summary: 'Slow commits are exhausting the monthly latency budget'
           runbook: docs/operators/runbooks.md#kaiwalatencybudgetburn
+      - alert: KaiwaSlaAttainmentLow
+        expr: '(sum by (tenant, policy, metric) (increase(kaiwa_sla_results_total{result="breached"}[1h])) >= 5) / sum by (tenant, policy, metric) (increase(kaiwa_sla_results_total[1h])) > 0.2'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.tenant }} meets less than 80% of the {{ $labels.metric }} targets of {{ $labels.policy }}'
+          runbook: docs/operators/runbooks.md#kaiwaslaattainmentlow

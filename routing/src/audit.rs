@@ -100,6 +100,12 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
         Command::UpdateConversation {
             conversation, update, ..
         } => return updated(*conversation, update).into_iter().collect(),
+        Command::Automation(command) => match &**command {
+            crate::automation::AutomationCommand::RunMacro(run) => AuditAction::new("run_macro")
+                .to("conversation", run.conversation)
+                .to("macro", &run.plan.name),
+            _ => return Vec::new(),
+        },
         Command::MergeConversations {
             conversation, source, ..
         } => AuditAction::new("merge_conversations")

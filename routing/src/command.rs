@@ -41,7 +41,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
 /// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 9;
+pub const FORMAT: u16 = 10;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -1075,6 +1075,10 @@ pub enum Command {
         /// The member of staff or API key that merges them.
         editor: Editor,
     },
+
+    // ---- automation
+    /// Runs a rule or macro, or records an external event.
+    Automation(Box<crate::automation::AutomationCommand>),
 }
 
 impl Command {

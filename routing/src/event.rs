@@ -20,6 +20,7 @@ use crate::keys::{CustomerNumber, Slot};
 use crate::report::{Metrics, RowKey};
 use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
+use crate::sla::{ConversationSla, SlaAlert, SlaMetric};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
 /// An event and its tenant, as emitted by [`crate::state::State::apply`].
@@ -390,6 +391,19 @@ pub enum Event {
         /// The agent whose load now exceeds their capacity.
         agent: AgentId,
     },
+    /// Another system posted an event.
+    External(Arc<crate::automation::ExternalEvent>),
+    /// An SLA target was met or breached.
+    SlaResult {
+        /// The conversation that was measured.
+        conversation: ConversationId,
+        /// The name of the SLA policy.
+        policy: String,
+        /// The metric that the target is for.
+        metric: SlaMetric,
+        /// Whether the target was met.
+        is_met: bool,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -576,6 +590,19 @@ pub enum EntryKind {
         /// Whether the other conversation is the source or the target.
         direction: MergeDirection,
     },
+    /// An automation rule or a macro ran. This entry is hidden from the customer.
+    Automation(Box<crate::automation::RunRecord>),
+    /// An SLA deadline is near or has passed. This entry is hidden from the customer.
+    Sla {
+        /// Whether this is a warning or a breach.
+        alert: SlaAlert,
+        /// The metric that the deadline is for.
+        metric: SlaMetric,
+        /// The name of the SLA policy.
+        policy: String,
+        /// The deadline, in Unix milliseconds.
+        due_ms: Millis,
+    },
 }
 
 impl Role {
@@ -653,6 +680,8 @@ impl EntryKind {
             | Self::Email { .. }
             | Self::Updated { .. }
             | Self::Merged { .. }
+            | Self::Sla { .. }
+            | Self::Automation(_)
             | Self::ChannelChanged { .. }
             | Self::File { private: true, .. }
             | Self::Undelivered { .. } => false,
@@ -867,9 +896,29 @@ pub struct ConversationView {
     pub snoozed_until_ms: Option<Millis>,
     /// The agent who gave the conversation away and may still undo that, because its transcript has not grown since.
     pub undo_by: Option<AgentId>,
+    /// The SLA clocks and results, if a policy has ever applied and the conversation is not spam.
+    pub sla: Option<Arc<ConversationSla>>,
 }
 
 impl ConversationView {
+    /// Returns the data for evaluating conditions. The caller adds a message, an event and business hours.
+    pub fn facts(&self) -> crate::conditions::Facts<'_> {
+        crate::conditions::Facts {
+            channel: Some(&self.channel),
+            customer: Some(&self.customer),
+            queue: self.queue,
+            priority: Some(self.priority),
+            status: Some(self.status),
+            assignee: self.assignee,
+            team: self.team.as_deref(),
+            tags: Some(&self.features.tags),
+            attributes: Some(&self.attributes),
+            rating: self.rating,
+            sla: self.sla.as_ref().and_then(|sla| sla.condition_value()),
+            ..crate::conditions::Facts::default()
+        }
+    }
+
     /// Returns the conversation's subject, if it has one.
     pub fn subject(&self) -> Option<&str> {
         match self.attributes.get(crate::channels::SUBJECT) {

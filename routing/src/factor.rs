@@ -66,6 +66,8 @@ factors! {
     PriorityCredit => "most accumulated priority credit",
     /// The conversation was due first in its queue.
     EarliestDeadline => "earliest deadline",
+    /// The queue serves the nearest SLA deadline first.
+    NearestSlaBreach => "nearest SLA breach",
     /// The match was the best for a batch of conversations as a whole.
     Batch => "best overall match in a batch",
     /// The agent accepted a parallel offer first. The value is the number of agents who received it.

@@ -97,6 +97,8 @@ pub enum FeedItem {
         /// The imported conversation.
         conversation: ConversationId,
     },
+    /// Another system posted an event. A reader gets `None` if its contact or conversation has since been erased.
+    External(Option<std::sync::Arc<crate::automation::ExternalEvent>>),
 }
 
 impl FeedItem {
@@ -114,6 +116,7 @@ impl FeedItem {
             Self::Presence { .. }
             | Self::Resource { .. }
             | Self::Policy { .. }
+            | Self::External(_)
             | Self::Customer { .. }
             | Self::CustomerErased { .. } => None,
         }
@@ -175,6 +178,7 @@ impl FeedItem {
             } => Self::Imported {
                 conversation: closed.view.conversation,
             },
+            Event::External(event) => Self::External(Some(event.clone())),
             Event::CustomerErased { number } => Self::CustomerErased { number: *number },
             Event::Updated { conversation, changes } => Self::Updated {
                 conversation: *conversation,

@@ -24,6 +24,7 @@ use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq, TenantId};
 use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};
+use crate::sla::{SlaAlert, SlaMetric};
 use crate::state::{State, Tenant};
 use crate::view::{Demand, QueueRates, QueueView, RotationState, Supply, Views};
 pub use crate::violation::Violation;
@@ -101,6 +102,8 @@ struct Owner {
 struct Entries {
     last: Seq,
     last_for_customer: Seq,
+    /// The deadline of the latest SLA breach of each metric.
+    breaches: [Option<Millis>; 3],
 }
 
 impl History {
@@ -167,6 +170,20 @@ impl History {
             Event::Entry(entry) => {
                 let so_far = self.entries.entry(entry.conversation).or_default();
                 follows("entry", so_far.last, entry.seq)?;
+                if let EntryKind::Sla {
+                    alert, metric, due_ms, ..
+                } = entry.kind
+                {
+                    let breach = &mut so_far.breaches[metric as usize];
+                    let is_new = breach.is_none() || (metric == SlaMetric::NextResponse && *breach < Some(due_ms));
+                    let is_overdue = due_ms <= entry.at_ms;
+                    holds('I', is_new && is_overdue == (alert == SlaAlert::Breach), || {
+                        format!("{entry:?} is repeated or mistimed")
+                    })?;
+                    if is_overdue {
+                        *breach = Some(due_ms);
+                    }
+                }
                 holds('E', entry.prev_for_customer == so_far.last_for_customer, || {
                     format!(
                         "{} entry {} has an incorrect `prev_for_customer` of {}",
@@ -244,6 +261,7 @@ impl History {
                     Entries {
                         last,
                         last_for_customer,
+                        ..Entries::default()
                     },
                 )
             }

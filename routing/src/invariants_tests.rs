@@ -307,6 +307,7 @@ fn j_detects_changed_age() {
         awaits_opening: false,
         awaits_pick: false,
         skipped_agent: None,
+        sla_due_ms: None,
         offers: 0,
     };
     refused('J', &mut history, Event::Demand(demand));

@@ -61,9 +61,11 @@
 
 pub mod archive;
 pub mod audit;
+pub mod automation;
 pub mod channels;
 mod chunked_map;
 pub mod command;
+pub mod conditions;
 pub mod contacts;
 pub mod decimal;
 pub mod email;
@@ -96,6 +98,7 @@ pub mod roles;
 pub mod saved_views;
 pub mod settings;
 pub mod simulation;
+pub mod sla;
 pub mod state;
 pub mod turn;
 pub mod verification;

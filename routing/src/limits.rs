@@ -126,6 +126,10 @@ pub const FCR_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 pub const REPORT_SPAN_MAX_MS: u64 = 24 * 3_600_000;
 /// The maximum number of routing rules per tenant.
 pub const RULES_MAX: usize = 256;
+/// The maximum number of SLA policies of a tenant.
+pub const SLAS_MAX: usize = 128;
+/// The number of conversations to which one command applies a changed SLA policy or calendar.
+pub const SLA_REVIEW_BATCH: usize = 256;
 /// The maximum number of weighted outcomes that one routing rule can split its traffic across.
 pub const RULE_PARTS_MAX: usize = 16;
 /// The maximum length of a routing rule's expression, in bytes.

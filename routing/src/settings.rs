@@ -5,6 +5,7 @@ mod agent;
 mod classification;
 mod policy;
 mod queue;
+mod sla;
 
 pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
@@ -19,3 +20,4 @@ pub use queue::{
     Escalation, NoReply, Order, QueueSettings, Relaxation, ReturnWhenFull, Ring, RingOpens, Rings, ShareRule,
     SkillChange, WhenClosed, WhenFull, WrapUp,
 };
+pub use sla::{SlaMetric, SlaPolicy};

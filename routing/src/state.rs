@@ -741,6 +741,7 @@ fn decide(
             source,
             editor,
         } => conversation::merge::merge(d, *conversation, *source, editor),
+        Command::Automation(command) => platform::automation::apply(d, command),
         Command::ApplyTurn(turn) => bot_turn::take(d, turn),
         Command::StartOutbound(start) => outbound::start(d, start),
         Command::SendEmail(request) => platform::send_email::send(d, request),

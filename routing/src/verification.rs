@@ -137,6 +137,14 @@ impl CustomerId {
         self.0.strip_prefix(channel_prefix(channel).as_str())
     }
 
+    /// Returns the address in an ID that was generated from an email address, verified or not.
+    pub fn email_address(&self) -> Option<&str> {
+        self.0
+            .strip_prefix(UNVERIFIED_PREFIX)
+            .unwrap_or(&self.0)
+            .strip_prefix("email:")
+    }
+
     /// Returns whether this is the ID of an anonymous widget visitor. Only the widget issues tokens for such IDs.
     pub fn is_visitor(&self) -> bool {
         let is_digit = |digit: u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');

@@ -60,6 +60,8 @@ pub struct Demand {
     pub awaits_pick: bool,
     /// The conversation's preferred agent, if they were passed over because they could not take it in time.
     pub skipped_agent: Option<AgentId>,
+    /// The conversation's nearest SLA deadline in Unix milliseconds, if a clock is running.
+    pub sla_due_ms: Option<Millis>,
 }
 
 /// An agent's availability and load, with everything that is needed to match them to conversations.

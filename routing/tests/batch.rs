@@ -121,6 +121,7 @@ fn demand(n: usize, wish: &Wish, one_channel: bool) -> Demand {
         awaits_opening: false,
         awaits_pick: false,
         skipped_agent: None,
+        sla_due_ms: None,
     }
 }
 

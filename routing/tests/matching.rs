@@ -231,7 +231,8 @@ impl AgentShape {
 fn order_of(n: u8) -> Order {
     let by_priority = |base: u32, step: u32| std::array::from_fn(|priority| base + step * priority as u32);
     match n {
-        0 | 1 => Order::StrictPriority,
+        0 => Order::StrictPriority,
+        1 => Order::NearestSlaBreach,
         2 => Order::LinearAging { step_ms: 3 },
         3 => Order::LinearAging { step_ms: 20 },
         4 => Order::AccumulatingPriority {
@@ -353,6 +354,7 @@ impl World {
                     awaits_opening: false,
                     awaits_pick: false,
                     skipped_agent: None,
+                    sla_due_ms: (self.arrivals % 4 > 1).then_some(1 + self.arrivals * 7 % 5),
                 };
                 self.commit(vec![Event::Demand(demand)]);
             }

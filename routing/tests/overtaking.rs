@@ -93,6 +93,7 @@ fn demand(n: u64, priority: u8, since_ms: u64) -> Demand {
         awaits_opening: false,
         awaits_pick: false,
         skipped_agent: None,
+        sla_due_ms: None,
     }
 }
 

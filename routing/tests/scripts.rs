@@ -21,6 +21,8 @@ mod runner;
 mod send_email;
 #[path = "script/settings.rs"]
 mod settings;
+#[path = "script/sla.rs"]
+mod sla;
 #[path = "script/trace.rs"]
 mod trace;
 #[path = "script/triage.rs"]

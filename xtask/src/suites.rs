@@ -50,7 +50,7 @@ pub(crate) enum Suite {
     Simulation,
     /// Type-check, lint and unit-test the web application, with API types from a running node
     Web,
-    /// Test the web application, the widget and the consoles in Chromium, and the basics in Firefox
+    /// Test the web application and the widget in Chromium, and the basics in Firefox
     Browser,
     /// Test email, messaging, SMS, bots, translation and voice against real servers and official SDKs
     Channels,
@@ -322,7 +322,7 @@ impl Suites<'_> {
                 "calls" => check.needs(&[FULL_CHROMIUM, Debian("turnserver", "coturn")]),
                 "failover" => check.load(Load::Exclusive),
                 "away" | "install" | "widget/push" => check.needs(&[FULL_CHROMIUM]),
-                "consoles/supervisor" => check.needs(&[FAKETIME]),
+                "yesterday" | "simulation" => check.needs(&[FAKETIME]),
                 "firefox" => check.needs(&[Debian("firefox-esr", "firefox-esr")]),
                 "guides/first-chat" => check.needs(&[PYTHON]),
                 _ => check,
@@ -465,6 +465,7 @@ impl Suites<'_> {
             self.counterpart("scim")
                 .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
             self.counterpart("webhooks").needs(&verifiers),
+            self.counterpart("automation").needs(&verifiers),
         ]
     }
 

@@ -45,10 +45,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("automation", "engine text webhooks"),
     ("voice", "engine files text"),
     ("channels", "engine files mail text webhooks"),
+    ("reports", "channels engine"),
     ("engagement", "channels engine files mail text webhooks"),
     (
         "server",
-        "analytics api archive automation channels engagement engine files gateway identity streams voice web webhooks",
+        "analytics api archive automation channels engagement engine files gateway identity reports streams voice web webhooks",
     ),
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),
@@ -67,7 +68,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
 
 /// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
 /// depend on them.
-const FEATURES: &str = "analytics automation channels engagement files identity streams voice webhooks";
+const FEATURES: &str = "analytics automation channels engagement files identity reports streams voice webhooks";
 
 /// The crates that any crate's tests may depend on.
 const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";

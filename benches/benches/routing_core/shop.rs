@@ -360,6 +360,7 @@ impl ContactCenter {
             awaits_opening: false,
             awaits_pick: false,
             skipped_agent: None,
+            sla_due_ms: None,
             offers: 0,
         }
     }

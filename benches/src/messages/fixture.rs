@@ -172,6 +172,11 @@ pub(super) struct MessageFixture {
 impl MessageFixture {
     /// Starts the nodes, connects the clients and opens the conversations.
     pub(super) async fn set(options: LocalOptions, crowd: Population) -> Result<Self> {
+        Self::with_settings(options, crowd, "").await
+    }
+
+    /// Works like [`Self::set`], and appends `settings` to the tenant file.
+    pub(super) async fn with_settings(options: LocalOptions, crowd: Population, settings: &str) -> Result<Self> {
         let dir = options.dir.clone();
         let cluster = LocalCluster::start(LocalOptions {
             log: "warn".to_owned(),
@@ -180,7 +185,7 @@ impl MessageFixture {
         })
         .await?;
         let places = places(crowd.conversations, crowd.per_agent);
-        load_tenant(&cluster, &dir, &places)?;
+        load_tenant(&cluster, &dir, &places, settings)?;
         let mut stage = Self {
             cluster,
             pairs: Arc::default(),
@@ -296,7 +301,7 @@ pub(super) fn token(role: Role, subject: &str) -> Result<String> {
     access::token(TENANT, KID, SECRET, role, subject)
 }
 
-fn load_tenant(cluster: &LocalCluster, dir: &Path, places: &[Vec<usize>]) -> Result<()> {
+fn load_tenant(cluster: &LocalCluster, dir: &Path, places: &[Vec<usize>], settings: &str) -> Result<()> {
     let mut file = format!(
         r#"
 [tenant]
@@ -338,7 +343,7 @@ channels = {{ web_chat = {{ concurrent_max = {places} }} }}
         );
     }
     let path = dir.join("tenant.toml");
-    std::fs::write(&path, file)?;
+    std::fs::write(&path, file + settings)?;
     cluster.load_tenant(&path, TENANT)
 }
 

@@ -1,8 +1,10 @@
 """Automatic replies, loops, bounces and spam."""
 
 import json
+from contextlib import contextmanager
 
 from clients import within
+from cluster import until
 from desk import case
 from messages import headers_of, message, multipart, text
 from smtp_sink import TOO_LARGE
@@ -45,6 +47,45 @@ def loop_with_other_help_desk(desk):
             break
         desk.close(result.conversation)  # as an agent or a rule would
     assert len(desk.smtp.to(other)) <= 5, f"{len(desk.smtp.to(other))} acknowledgments to one address in {turn} rounds"
+
+
+@contextmanager
+def rule(desk, trigger, action):
+    """Adds an automation rule, and yields a function that returns its statistics."""
+    desk.admin("PUT", "/resources/automation_rule/case", {"title": "Case", "trigger": trigger, "actions": [action]}).require()
+    try:
+        yield lambda: desk.admin("GET", "/automation/stats")["rules"][0]
+    finally:
+        desk.admin("DELETE", "/resources/automation_rule/case").require()
+
+
+@case
+def loop_with_automation_rule(desk):
+    """A rule that answers every email marks its replies, stops visibly at the limit, and ignores quarantined email."""
+    other = "robot@vendor.example"
+    with rule(desk, {"type": "message_received"}, {"type": "reply", "text": "Thank you."}) as stats:
+        desk.deliver(message("Buy now.", From="seller@example.net", X_Spam_Flag="YES"), "seller@example.net")
+        for turn in range(1, 8):
+            desk.deliver(message(f"Update {turn}.", From=other, Subject="Your ticket"), other)
+            until("the rule runs", lambda: stats()["runs"] >= turn)
+        assert (stats()["runs"], stats()["last_failure"]["error"]["code"]) == (7, "reply_limit"), stats()
+    desk.flush()
+    assert [sent["auto-submitted"] for sent in desk.smtp.to(other)] == ["auto-replied"] * 5, len(desk.smtp.to(other))
+    assert not desk.smtp.to("seller@example.net")
+
+
+@case
+def event_starts_conversation(desk):
+    """An event makes a rule write to a contact, whose answer opens that conversation."""
+    address = "cart@example.net"
+    earlier = desk.deliver(message("Hello.", From=address, Authentication_Results="mx.example; dmarc=pass header.from=example.net"), address)
+    desk.close(earlier.conversation)
+    start = {"type": "start_conversation", "account": "support", "queue": earlier.view["queue"], "subject": "Cart {{ event_id }}", "text": "Questions?"}
+    with rule(desk, {"type": "event", "event_type": "cart"}, start):
+        desk.call("POST", "/v1/events", {"specversion": "1.0", "id": "7", "source": "/shop", "type": "cart", "subject": f"mailto:{address}"})
+        (sent,) = until("the email is sent", lambda: [sent for sent in desk.smtp.to(address) if sent["subject"] == "Cart 7"])
+    answer = desk.deliver(message("Yes.", From=address, In_Reply_To=sent["message-id"]), address, sent.sender)
+    assert answer.of_kind("automation") and answer.text == "Yes.", answer
 
 
 def report(kind, notice, fields, sent, **headers):

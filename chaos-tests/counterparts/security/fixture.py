@@ -290,7 +290,9 @@ authserv_id = "mx.example.org"
     def listings(self):
         """Returns everything that staff and administrators can list, by route."""
         paths = ["/feed", "/audit", "/contacts", "/conversations", "/articles/unanswered", "/webhooks", "/channels", "/reports/wallboard"]
-        paths += [f"{path}{period()}" for path in ("/reports/feedback?by=topic&", "/reports/intraday?", "/reports?", "/history/conversations?")]
+        paths += [f"{path}{period()}" for path in ("/reports/intraday?", "/reports?", "/history/conversations?")]
+        days = "&".join(f"{name}={time.strftime('%F', time.gmtime(time.time() + offset))}" for name, offset in (("from", -86_400), ("to", 86_400)))
+        paths += [f"/reports/summary?by=topic&{days}", f"/reports/conversations?metric=created&{days}"]
         listed = {path.split("?")[0]: self.admin("GET", path).require().text for path in paths}
         return listed | {"mentions": self.call("GET", "/v1/me/mentions", self.bob).require().text}
 

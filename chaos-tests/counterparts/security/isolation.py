@@ -28,6 +28,7 @@ def ids_do_not_open_other_peoples_data(server):
         ("PATCH", f"{base}/tags", {"remove": ["x"]}),
         ("POST", f"{base}/external-participants", {"name": "x", "at": {"account": "mail", "address": "x@example.net"}}),
         ("POST", f"{base}/emails", {"mode": "forward", "to": [{"address": "x@example.net"}], "body": {"text": "x"}}),
+        ("POST", "/v1/events", {"specversion": "1.0", "id": "1", "source": "/x", "type": "x", "subject": chat}),
         ("POST", f"{base}/handoff", {}),
         ("POST", f"{base}/integration/notes", {"integration": "shop", "text": "x"}),
         ("POST", f"{base}/softphone", {"sdp": "x"}),

@@ -71,7 +71,12 @@ const DECODERS: [(&str, Decoder); 11] = [
         if let Ok(when) = std::str::from_utf8(bytes) {
             let (name, when) = ("rule".to_owned(), when.to_owned());
             let parts = vec![(1, Classification::default())];
-            let _ = policy::rules::check(&Rule { name, when, parts });
+            let _ = policy::rules::check(&Rule {
+                name,
+                conditions: Default::default(),
+                when,
+                parts,
+            });
         }
     }),
 ];

@@ -32,6 +32,15 @@ pub(super) const KINDS: &[Kind] = &[
         make: || Box::new(Kill::new(KillTarget::Leader)),
     },
     Kind {
+        name: "kill-rule-leader",
+        about: "kill -9 of the leader that runs SLA timers and automation rules",
+        holds: "S",
+        takes: Impact::Node,
+        lasts_ms: (1000, 4000),
+        alone: false,
+        make: || Box::new(Kill::new(KillTarget::RuleLeader)),
+    },
+    Kind {
         name: "kill-rolling",
         about: "kill -9 of each node in quick succession",
         holds: "ABCDEFGHIJMN",
@@ -64,6 +73,7 @@ pub(super) const KINDS: &[Kind] = &[
 enum KillTarget {
     One,
     Leader,
+    RuleLeader,
     /// Kills one node and appends a partial record to its Raft log, to simulate a torn write.
     Torn,
     /// Kills and restarts each node in turn, without waiting for the previous one to catch up.
@@ -90,16 +100,20 @@ impl Fault for Kill {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let node = match self.which {
             KillTarget::Leader => Some(testbed.world.leader().await?),
+            KillTarget::RuleLeader => match &testbed.automation {
+                Some(workload) => Some(testbed.world.leader_of(workload.shard.try_into()?).await?),
+                None => None,
+            },
             _ => victim(testbed, dice).await,
         };
         let Some(node) = node else { return Ok(None) };
         self.killed = match self.which {
-            KillTarget::One | KillTarget::Leader | KillTarget::Torn => vec![node],
+            KillTarget::One | KillTarget::Leader | KillTarget::RuleLeader | KillTarget::Torn => vec![node],
             KillTarget::Rolling | KillTarget::All => testbed.awake(),
         };
         self.killed.shuffle(dice);
         match self.which {
-            KillTarget::One | KillTarget::Leader | KillTarget::Torn => testbed.kill(node)?,
+            KillTarget::One | KillTarget::Leader | KillTarget::RuleLeader | KillTarget::Torn => testbed.kill(node)?,
             KillTarget::All => {
                 testbed.world.cluster.kill_all()?;
                 testbed.look_around();

@@ -94,6 +94,7 @@ fn well() -> Evidence {
         }),
         deliveries: None,
         archive: None,
+        automation: None,
         client_log,
         history: Vec::new(),
         transcripts: BTreeMap::from([(1, transcripts.clone()), (2, transcripts)]),
@@ -124,7 +125,7 @@ fn correct_run_violates_no_invariant() {
     );
     assert_eq!(verdict.held[&'B'], Coverage::At(0), "the history is empty");
     let letters: BTreeSet<char> = ALL.iter().map(|invariant| invariant.letter).collect();
-    assert_eq!(letters, ('A'..='R').collect());
+    assert_eq!(letters, ('A'..='S').collect());
 }
 
 #[test]
@@ -364,6 +365,32 @@ fn a_reply_must_be_delivered_or_shown_as_failed() {
     assert_eq!(after_reply(&|all| all.agent_received(&reply)), "Q", "only its echo");
     assert_eq!(after_reply(&|all| all.agent_received(&failure(ONE, 2))), "Q");
     assert_eq!(after_reply(&|all| all.agent_received(&failure(TWO, 3))), "Q");
+}
+
+#[test]
+fn alerts_and_rule_runs_must_occur_exactly_once() {
+    let with = |label: &str, count: usize| {
+        let mut counts = crate::automation::expected(&BTreeMap::new());
+        counts.insert(label.to_owned(), count);
+        counts.retain(|_, count| *count > 0);
+        violated(|evidence| evidence.automation = Some([("conv".to_owned(), counts)].into()))
+    };
+    assert_eq!(with("run message", 2), "");
+    for label in [
+        "breach first_response",
+        "warning resolution",
+        "run event",
+        "run elapsed",
+        "note created",
+    ] {
+        assert_eq!([0, 1, 2].map(|count| with(label, count)), ["S", "", "S"], "{label}");
+    }
+    assert_eq!(with("run loop", 1), "S");
+    assert_eq!(
+        with("warning first_response", 1),
+        "S",
+        "an alert did not trigger its rule"
+    );
 }
 
 #[test]

@@ -282,6 +282,8 @@ pub(crate) struct FlushesResponse {
     /// Milliseconds since the node last transferred leadership of the shard because its disk was slow, or `None` if it
     /// never has.
     pub(crate) stepped_down_ms_ago: Option<u64>,
+    /// The index of the last entry that the node has applied.
+    pub(crate) applied: u64,
 }
 
 /// Reads the shard ID from a frame body without decoding the rest. The body starts with a one-byte schema version,

@@ -4,6 +4,7 @@
 pub mod agents;
 pub mod archive;
 pub mod audit;
+pub mod backups;
 pub mod calendars;
 pub mod cluster;
 pub mod conversations;
@@ -12,6 +13,7 @@ pub mod encryption;
 pub mod failpoints;
 pub mod feed;
 pub mod history;
+pub mod holiday_import;
 pub mod import;
 pub mod keys;
 pub mod policy;
@@ -19,6 +21,7 @@ pub mod policy_edit;
 pub mod queues;
 pub mod reports;
 pub mod resources;
+pub mod retention;
 pub mod roles;
 pub mod rule_tester;
 pub mod rules;
@@ -48,6 +51,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     let routes = OpenApiRouter::new()
         .merge(cluster::routes())
         .merge(archive::routes())
+        .merge(backups::routes())
         .merge(encryption::routes())
         .merge(tenants::routes())
         .merge(tenant_lifecycle::routes())
@@ -62,9 +66,11 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(rules::routes())
         .merge(rule_tester::routes())
         .merge(calendars::routes())
+        .merge(holiday_import::routes())
         .merge(policy::routes())
         .merge(unroutable::routes())
         .merge(resources::routes())
+        .merge(retention::routes())
         .merge(feed::routes())
         .merge(audit::routes())
         .merge(customers::routes())

@@ -12,6 +12,7 @@ use engine::http::input::QueryParams;
 use engine::http::stream_access::StreamAccess;
 use engine::query::SearchContacts;
 use engine::query::customers::Profile;
+use engine::reports::spreadsheet::escape_formula;
 use engine::service::scope;
 use futures::{StreamExt, TryStreamExt, stream};
 use protocol::access::Permission;
@@ -29,7 +30,6 @@ use utoipa_axum::routes;
 use crate::contact_input::{EMAIL, PHONE_CHANNELS};
 use crate::conversation_list::search_text;
 use crate::customers::{ContactValidator, selection};
-use crate::reports::escape_formula;
 
 /// The columns before those that hold one field each.
 const COLUMNS: [&str; 7] = [

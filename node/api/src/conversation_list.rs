@@ -11,6 +11,7 @@ use engine::{AppState, Reply};
 use protocol::access::{Action, Identity, Permission};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::{PAGE_MAX, SEARCH_TEXT_MAX_CHARS};
+use routing::conditions::{Conditions, Field, Usage};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
 use routing::limits::PRIORITY_MAX;
 use runtime::problem::Problem;
@@ -34,6 +35,8 @@ pub enum ConversationSort {
     Closed,
     /// The conversation's priority.
     Priority,
+    /// The nearest SLA deadline. In ascending order, conversations without a running clock come last.
+    SlaDue,
     /// How well the conversation matches `text`.
     Relevance,
 }
@@ -76,6 +79,8 @@ pub struct ConversationListParams {
     pub spam: Option<bool>,
     /// Whether to return quarantined email instead of other conversations. It has the same default as `spam`.
     pub quarantine: Option<bool>,
+    /// Whether a running SLA clock has passed its warning threshold or its deadline.
+    pub sla_at_risk: Option<bool>,
     /// The lowest priority to include, from 0 to 9.
     #[param(maximum = 9)]
     pub priority_min: Option<u8>,
@@ -97,6 +102,9 @@ pub struct ConversationListParams {
     /// A custom field or attribute and its exact value, as `name:value`.
     #[param(pattern = ":")]
     pub field: Option<String>,
+    /// A `Conditions` object as JSON, such as `{"all":[{"field":"tag","operator":"is_not","values":["vip"]}]}`. The
+    /// field `assignee` also accepts `me`.
+    pub conditions: Option<String>,
     /// The conversation's disposition code.
     pub disposition: Option<String>,
     /// A customer ID. Returns the conversations of its contact, including those of merged IDs.
@@ -222,6 +230,25 @@ impl ConversationListParams {
         Ok(Some(AssigneeFilter::Agent(agent)))
     }
 
+    fn conditions(&self, identity: &Identity) -> Result<Option<Conditions>, Problem> {
+        let Some(json) = &self.conditions else {
+            return Ok(None);
+        };
+        let invalid = |detail: String| bad_parameter(format!("`conditions` is invalid: {detail:.400}"));
+        let mut conditions: Conditions = serde_json::from_str(json).map_err(|error| invalid(error.to_string()))?;
+        for condition in conditions.all.iter_mut().chain(&mut conditions.any) {
+            if let (Field::Assignee, Some(agent)) = (&condition.field, identity.agent()) {
+                for value in condition.values.iter_mut().filter(|value| *value == "me") {
+                    *value = agent.to_string();
+                }
+            }
+        }
+        conditions
+            .validate(Usage::View)
+            .map_err(|error| invalid(error.to_string()))?;
+        Ok(Some(conditions))
+    }
+
     /// Validates the filters other than `text`, and resolves `me` and `company`.
     pub(crate) async fn criteria(&self, state: &AppState, identity: &Identity) -> Result<SearchCriteria, Problem> {
         if self.agent.is_some() && (self.text.is_some() || self.company.is_some()) {
@@ -255,6 +282,7 @@ impl ConversationListParams {
             mentioned: self.mentioned(identity)?,
             spam: self.spam.or(self.number.is_none().then_some(false)),
             quarantine: self.quarantine.or(self.number.is_none().then_some(false)),
+            sla_at_risk: self.sla_at_risk,
             priority_min: self.priority_min,
             customers,
             assignee: self.assignee(identity)?,
@@ -263,6 +291,7 @@ impl ConversationListParams {
             channel: self.channel.clone().map(Channel),
             tags,
             fields: field_filter(self.field.as_deref())?,
+            conditions: self.conditions(identity)?,
             disposition: self.disposition.clone(),
             customer: self.customer.clone().map(CustomerId),
             started: bounds(self.started_from_ms, self.started_until_ms),
@@ -278,6 +307,7 @@ impl ConversationListParams {
                 Some(ConversationSort::Updated) => SortKey::Updated,
                 Some(ConversationSort::Closed) => SortKey::Closed,
                 Some(ConversationSort::Priority) => SortKey::Priority,
+                Some(ConversationSort::SlaDue) => SortKey::SlaDue,
                 Some(ConversationSort::Relevance) => SortKey::Relevance,
             },
             direction: match self.order {

@@ -1,14 +1,11 @@
 //! Historical and real-time reports for supervisors. [`crate::admin::reports`] serves the same reports to
 //! administrators.
 
-pub mod calendar;
-pub mod feedback;
 mod history;
 pub mod intraday;
 pub mod replay;
 pub mod wallboard;
 
-use std::borrow::Cow;
 use std::num::NonZeroU16;
 
 use axum::extract::State;
@@ -16,6 +13,8 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams, moment};
+use engine::reports::calendar::{self, CalendarInterval};
+use engine::reports::spreadsheet::escape_formula;
 use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
 use engine::{AppState, Reply, query};
 use jiff::tz::TimeZone;
@@ -30,8 +29,6 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::calendar::CalendarInterval;
-use self::feedback::{FeedbackReport, FeedbackReportParams};
 use self::intraday::{IntradayParams, IntradayReport};
 use self::replay::{ReplayRequest, ReplayResponse};
 use self::wallboard::Wallboard;
@@ -45,7 +42,6 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(live))
         .routes(routes!(own_wallboard))
         .routes(routes!(own_intraday))
-        .routes(routes!(own_feedback))
         .routes(routes!(own_replay))
         .routes(routes!(own_policy))
         .routes(routes!(own_versions))
@@ -260,16 +256,6 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     Ok(writer.into_inner().map_err(|error| error.into_error())?)
 }
 
-/// Prevents CSV injection by prepending an apostrophe to any cell that a spreadsheet would evaluate as a formula.
-/// Numbers are left unchanged. This is needed because queue and channel names are untrusted input.
-pub(crate) fn escape_formula(cell: &str) -> Cow<'_, str> {
-    let begins = cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
-    match begins && !cell.parse::<f64>().is_ok_and(f64::is_finite) {
-        true => Cow::Owned(format!("'{cell}")),
-        false => Cow::Borrowed(cell),
-    }
-}
-
 /// Returns a tenant's real-time metrics.
 pub(crate) async fn live_report(state: &AppState, identity: &Identity) -> Reply<LiveBody> {
     let live = state
@@ -352,26 +338,6 @@ pub async fn own_intraday(
     QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
     intraday::build_report(&state, &identity, params).await
-}
-
-/// Retrieves customer satisfaction and conversion metrics for a time range.
-///
-/// The report includes CSAT, NPS, comments and orders for the conversations that started in the range.
-///
-/// # Errors
-/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty,
-/// and `too_large` if the report exceeds its row limit.
-#[utoipa::path(
-    get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
-    responses((status = 200, body = FeedbackReport)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-pub async fn own_feedback(
-    State(state): State<AppState>,
-    Caller(identity): Caller,
-    QueryParams(params): QueryParams<FeedbackReportParams>,
-) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, &identity, params).await
 }
 
 /// Simulates past traffic under different routing policies.

@@ -100,6 +100,17 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
             views.push(View::fixed(ViewKind::BuiltIn, id.to_owned(), name, filter));
         }
     }
+    if state.query(tenant, query::HasSlas).await? {
+        let filter = [
+            ("status", "open"),
+            ("sla_at_risk", "true"),
+            ("sort", "sla_due"),
+            ("order", "asc"),
+        ];
+        let view = View::fixed(ViewKind::BuiltIn, "sla-at-risk".to_owned(), "SLA at risk", &filter);
+        let position = views.iter().position(|view| view.id == "snoozed");
+        views.insert(position.unwrap_or_default(), view);
+    }
     if has_mailbox {
         let filter = [("status", "resolved"), ("quarantine", "true")];
         views.push(View::fixed(

@@ -102,7 +102,7 @@ pub async fn test_flow(
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(trial): JsonBody<FlowTestRequest>,
 ) -> Reply<FlowTestResponse> {
-    if let Some((field, why)) = trial.flow.validation_error() {
+    if let Some((field, why)) = trial.flow.nested_error() {
         return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
     }
     if !trial.flow.secrets.is_empty() {

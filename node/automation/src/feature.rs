@@ -12,9 +12,9 @@ use crate::bots::BotSink;
 use crate::knowledge_base::KnowledgeBase;
 use crate::llm::labels::LlmLabeler;
 use crate::llm::watch::AssistantSink;
-use crate::{admin_routes, routes};
+use crate::{admin_routes, routes, rules};
 
-/// The node feature that provides bots, language model assistance and the knowledge base.
+/// The node feature that provides automation rules, bots, language model assistance and the knowledge base.
 pub struct AutomationFeature;
 
 impl Feature for AutomationFeature {
@@ -24,16 +24,17 @@ impl Feature for AutomationFeature {
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes()
+        routes::routes().merge(rules::public_routes())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin_routes::routes()
+        admin_routes::routes().merge(rules::admin_routes())
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(BotSink::new(state.clone())),
+            Arc::new(rules::RuleSink { state: state.clone() }),
             Arc::new(AssistantSink { state: state.clone() }),
         ]
     }

@@ -1,5 +1,6 @@
 //! Customer service automation: bots, language model assistance and the knowledge base.
 //!
+//! - [`rules`] runs automation rules and macros, and receives events from other systems.
 //! - [`bots`] answers customers with flows or webhooks, and hands off to human agents.
 //! - [`llm`] uses a language model to classify, summarize, tag and translate conversations.
 //! - [`knowledge_base`] searches a tenant's help articles.
@@ -32,6 +33,7 @@ mod feature;
 pub mod knowledge_base;
 pub mod llm;
 pub mod routes;
+pub mod rules;
 #[cfg(test)]
 mod tests;
 

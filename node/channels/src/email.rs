@@ -17,6 +17,7 @@ pub mod inbound;
 pub mod lmtp;
 pub mod mailboxes;
 pub(crate) mod monitor;
+pub mod notification;
 mod oauth;
 pub(crate) mod outgoing;
 mod redaction;

@@ -51,7 +51,7 @@ use engine::query::{self, is_full};
 use engine::service::blocklist;
 use engine::service::commands::{self, ContinueTarget, Start};
 use engine::service::request_key::RequestKey;
-use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
+use policy::resources::{AutomationAction, AutomationRule, Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Identity, IdentityKind};
 use protocol::attribute::Attribute;
@@ -194,6 +194,11 @@ async fn commit(
         Attribute::Text(truncate(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
     );
     let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
+    let author = message.requester().unwrap_or(&address);
+    if message.claim.is_some() && customer.email_address() != Some(author) {
+        let author = routing::command::Value::Text(truncate(author, ATTRIBUTE_VALUE_MAX_BYTES).to_owned());
+        start.attributes.insert(routing::conditions::SENDER.to_owned(), author);
+    }
     // Quarantined email must not use up the budget for labeling by an LLM.
     if message.claim.as_ref().is_none_or(|claim| claim.quarantine.is_none()) {
         start.message = Some(Text::plain(truncate(&message.text, BODY_MAX_BYTES)));
@@ -334,7 +339,18 @@ fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text:
     }
 }
 
-/// Withdraws a customer's consent to the outbound campaigns that use the channel account `account`.
+/// Returns the optional consent field of a rule, or `None` if the rule starts no conversations through `sender`.
+fn rule_consent_field(body: &str, sender: &str) -> Option<Option<String>> {
+    let rule: AutomationRule = serde_json::from_str(body).ok()?;
+    rule.actions.into_iter().find_map(|action| match action {
+        AutomationAction::StartConversation {
+            account, consent_field, ..
+        } if account == sender => Some(consent_field),
+        _ => None,
+    })
+}
+
+/// Withdraws a customer's consent to the outbound campaigns and rules that use the channel account `account`.
 ///
 /// Returns `true` if this stops all of those campaigns for the customer. Returns `false` if there are none, or if one
 /// of them has no consent field. In that case, an agent must handle the opt-out.
@@ -343,12 +359,18 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     let IdentityKind::Customer(known) = &customer.who else {
         return Ok(false);
     };
+    let rules = list_resources(&*state.backend, tenant, AutomationRule::KIND).await?;
     let all = list_resources(&*state.backend, tenant, Campaign::KIND).await?;
     let all = all.iter().filter_map(|resource| resource.body.as_deref());
     let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all
         .filter(|campaign| campaign.account == account)
         .map(|campaign| campaign.consent_field)
+        .chain(
+            rules
+                .iter()
+                .filter_map(|rule| rule_consent_field(rule.body.as_deref()?, account)),
+        )
         .partition(Option::is_some);
     if fields.is_empty() {
         return Ok(false);

@@ -19,6 +19,8 @@ use super::scenario::{Dialog, STORIES};
 /// The longest that the demo's start waits for the history to become searchable.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(30);
 const INDEXING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// About five days of history. An order is attributed only to a conversation of the last seven days.
+const ORDERING_CUSTOMERS: usize = 30;
 const DAYS: u64 = 30;
 const DAY_MS: Millis = 86_400_000;
 const HOUR_MS: Millis = 3_600_000;
@@ -34,6 +36,19 @@ pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Pe
     let report: ImportReport = response.error_for_status()?.json().await?;
     let failed = report.results.iter().find(|line| line.status == ImportStatus::Failed);
     ensure!(failed.is_none(), "a conversation is invalid: {failed:?}");
+    record_orders(cluster, tenant, &history).await
+}
+
+/// Lets some of the latest customers place an order, for the report on business results. A repeated order counts once.
+async fn record_orders(cluster: &LocalCluster, tenant: TenantId, history: &[ImportConversation]) -> Result<()> {
+    let latest = history.iter().rev().take(ORDERING_CUSTOMERS);
+    let buyers = latest.filter(|conversation| conversation.rating == Some(5));
+    for conversation in buyers {
+        let path = format!("/v1/admin/tenants/{tenant}/contacts/{}/orders", conversation.contact.id);
+        let total = 40 + conversation.started_at_ms % 180;
+        let order = serde_json::json!({"id": conversation.external_id, "total": total, "currency": "EUR"});
+        cluster.admin(1, reqwest::Method::POST, &path, Some(&order)).await?;
+    }
     Ok(())
 }
 

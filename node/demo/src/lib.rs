@@ -345,7 +345,8 @@ impl RunningDemo {
             "\n  account           {}\n  password          {}\n  admin key         {}\n  tenant            {}\n  \
              supervisor token  {supervisor}\n\nThings to try:\n  - Answer the waiting email and messages. Go online to take live chats.\n  \
              - Chat with yourself from the sample shop: {}/shop\n  \
-             - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  - curl -H 'Authorization: Bearer \
+             - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  \
+             - Inspect the cluster with the admin key: {admin_url}/system\n  - curl -H 'Authorization: Bearer \
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
              {admin_url}\n\nPress Ctrl-C to stop the demo.\n",
             account::EMAIL,

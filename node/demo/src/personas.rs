@@ -169,6 +169,7 @@ mod tests {
         assert!(file.agents.iter().any(|agent| agent.role == "supervisor"));
         let classification = |customer: &str| {
             let situation = policy::rules::RuleContext {
+                message: None,
                 attributes: &Default::default(),
                 tags: &Default::default(),
                 channel: &protocol::frames::web_chat(),

@@ -160,6 +160,7 @@ pub(crate) async fn send_to_recipient(
     if let Some(subject) = message.subject {
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
     }
+    start.set_company(state.query(tenant, start.company_query()).await?);
     let command = Command::BeginOutbound {
         to: ChannelAddress {
             account: campaign.account.into(),

@@ -396,6 +396,7 @@ impl ConversationExport {
                 EntryContent::Moved { .. } => "* moved to another queue".to_owned(),
                 EntryContent::Updated { .. } => "* updated".to_owned(),
                 EntryContent::Merged { number, .. } => format!("* merged with #{number}"),
+                EntryContent::Automation { title, .. } => format!("* ran \"{title}\""),
                 EntryContent::Paused => "* paused".to_owned(),
                 EntryContent::Resumed => "* resumed".to_owned(),
                 EntryContent::Closed { .. } => "* closed".to_owned(),
@@ -408,6 +409,15 @@ impl ConversationExport {
                 }
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
                 EntryContent::ChannelChanged { channel } => format!("* continued by {channel}"),
+                EntryContent::Sla {
+                    alert, metric, policy, ..
+                } => {
+                    let state = match alert {
+                        routing::sla::SlaAlert::Warning => "at risk",
+                        routing::sla::SlaAlert::Breach => "breached",
+                    };
+                    format!("* {} SLA {state} ({policy})", metric.as_str().replace('_', " "))
+                }
                 EntryContent::Identified { was } => format!("* the customer was identified (previously {was})"),
                 EntryContent::Email(email) => email_headers(email),
                 EntryContent::Undelivered { of, why, unconfirmed } => match unconfirmed {

@@ -26,7 +26,7 @@
 //! # Scope
 //!
 //! This crate does not store campaign recipient lists or data from external systems. The `channels` crate delivers
-//! outbound messages, and the `api` crate reports on survey responses and conversions.
+//! outbound messages, and the `reports` crate reports on survey responses and conversions.
 
 pub mod campaigns;
 pub mod conversions;

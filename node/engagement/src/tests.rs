@@ -14,6 +14,7 @@ async fn rig() -> TestNode {
         Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
         Arc::new(channels::ChannelsFeature::default()),
         Arc::new(crate::EngagementFeature),
+        Arc::new(reports::ReportsFeature),
     ])
     .await
 }

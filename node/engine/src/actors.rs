@@ -20,6 +20,7 @@ pub mod consumer;
 pub mod conversation;
 pub mod effect;
 pub mod fan_out;
+pub mod feed_tail;
 pub mod leader_context;
 pub mod mailbox;
 pub mod queue_manager;

@@ -544,8 +544,12 @@ impl Engine {
             query: query.clone(),
         });
         let shards = &self.inner.shards;
-        // A search may wait for the index to catch up.
-        let timeout = Duration::from_secs(if query.uses_index() { 8 } else { 3 });
+        let timeout = Duration::from_secs(match query.uses_index() {
+            true if query.scans_index() => 55,
+            // A search may wait for the index to catch up.
+            true => 8,
+            false => 3,
+        });
         let ask = async |kind| {
             let reply = shards.call(leader, kind, call.clone(), timeout).await;
             reply.map_err(|_| EngineError::NoLeader)

@@ -122,6 +122,22 @@ impl Feed {
                     EventPayload::ResourceChanged { kind, name, version },
                 )
             }
+            FeedItem::External(received) => {
+                let customer = received.as_ref().map(|received| received.customer.0.clone());
+                let conversation = received.as_ref().and_then(|received| received.conversation);
+                let event = received
+                    .and_then(|received| serde_json::from_str(&received.json).ok())
+                    .unwrap_or_default();
+                let subject = conversation.map(|id| id.to_string()).or_else(|| customer.clone());
+                (
+                    subject.unwrap_or_else(|| "event".to_owned()),
+                    EventPayload::EventReceived {
+                        customer,
+                        conversation,
+                        event,
+                    },
+                )
+            }
             FeedItem::Policy { version } => ("policy".to_owned(), EventPayload::PolicyChanged { version }),
             FeedItem::Customer { customer } => {
                 let subject = customer.0.clone();
@@ -247,6 +263,15 @@ fn feedback(record: ContactUpdateRecord) -> Option<EventPayload> {
 
 fn unless_erased(customer: CustomerId) -> Option<String> {
     Some(customer.0).filter(|customer| !customer.is_empty())
+}
+
+/// The type of the event that records a run of an automation rule or a macro.
+pub const AUTOMATION_EVENT: &str = "conversation.automation";
+
+/// Returns whether the `data` of an [`AUTOMATION_EVENT`] has a `call_webhook` action for the webhook `name`.
+pub fn calls_webhook(data: &Value, name: &str) -> bool {
+    let mut results = data["content"]["results"].as_array().into_iter().flatten();
+    results.any(|result| result["webhook"] == name)
 }
 
 /// Returns whether the event type `kind` matches the filter `types`. An empty filter matches everything, and a prefix

@@ -3,12 +3,11 @@
 //! Each item is a row in [`crate::store::tables::FEEDBACK`], encrypted with its conversation's key and erased with the
 //! conversation. Feedback is not part of the in-memory state, so it can arrive days after the conversation has closed.
 
-use routing::contacts::FeedbackKind;
+use routing::contacts::{Feedback, FeedbackKind};
 use routing::ids::{ConversationId, TenantId};
 use runtime::problem::Problem;
 
 use crate::query;
-use crate::query::feedback::FeedbackRow;
 use crate::service::AppState;
 
 /// Calls `take` for each feedback row of the conversations with IDs in `from..until`, in ID order. Skips erased rows.
@@ -19,7 +18,7 @@ pub async fn each(
     state: &AppState,
     tenant: TenantId,
     (from, until): (ConversationId, ConversationId),
-    mut take: impl FnMut(FeedbackRow) -> Result<(), Problem>,
+    mut take: impl FnMut(Feedback) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     let mut from = (from, 0);
     loop {
@@ -40,8 +39,8 @@ pub async fn each(
 /// Returns an error if the tenant is unknown or a query fails.
 pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<FeedbackKind>, Problem> {
     let mut all = Vec::new();
-    let keep = |heard: FeedbackRow| {
-        all.push(heard.feedback.kind);
+    let keep = |feedback: Feedback| {
+        all.push(feedback.kind);
         Ok(())
     };
     each(state, tenant, (id, ConversationId(id.0.saturating_add(1))), keep).await?;

@@ -8,9 +8,11 @@
 
 mod answer;
 mod batch;
+mod conditions;
 mod conversations;
 mod counts;
 mod documents;
+mod facts;
 mod filter;
 mod gaps;
 mod hits;
@@ -20,6 +22,7 @@ mod paging;
 mod pending;
 mod properties;
 mod rebuild;
+mod reports;
 mod retention;
 mod source;
 mod tracker;

@@ -3,6 +3,7 @@
 
 pub mod accounts;
 mod author;
+mod backups;
 mod sso;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use tokio::sync::watch;
 
 use self::accounts::{AccountCommand, Accounts};
 pub use self::author::Author;
+pub use self::backups::{BackupHistory, BackupRun};
 pub use self::sso::SsoConfig;
 
 /// The ID under which [`ClusterMetadata::data_keys`] holds the cluster's own key, for data that belongs to no tenant. It
@@ -77,6 +79,8 @@ pub struct ClusterMetadata {
     pub retired: BTreeSet<u64>,
     /// The desired placement of shard replicas.
     pub placement: Placement,
+    /// The recent backup runs. A restored cluster starts with none, because it needs backups of its own.
+    pub backups: BackupHistory,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -215,6 +219,13 @@ pub enum MetadataCommand {
         /// Whether the node is being removed.
         leaving: bool,
     },
+    /// Adds a run to the backup history.
+    RecordBackup {
+        /// The time at which the run finished, in Unix milliseconds.
+        finished_at_ms: u64,
+        /// The run's outcome.
+        run: BackupRun,
+    },
 }
 
 impl MetadataCommand {
@@ -316,6 +327,10 @@ impl ClusterMetadata {
             }
             MetadataCommand::SetReplicas { replicas } => {
                 self.placement.replicas = Some(replicas);
+                MetadataReply::Done
+            }
+            MetadataCommand::RecordBackup { finished_at_ms, run } => {
+                self.backups.record(finished_at_ms, run);
                 MetadataReply::Done
             }
             MetadataCommand::SetZone { node, zone } => {
@@ -573,11 +588,12 @@ pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn 
     let mut state = ClusterMetadata::clone(&host.own);
     state.retain_tenants(|id| id == tenant);
     state.accounts.end_all_sessions();
+    state.backups = BackupHistory::default();
     host.show(state);
     host.snapshot()(to)
 }
 
-/// Copies the metadata snapshot in `whole` to `to`, leaving out all sessions.
+/// Copies the metadata snapshot in `whole` to `to`, leaving out all sessions and the backup history.
 ///
 /// # Errors
 /// Returns an error if reading or writing fails, or the snapshot is malformed.
@@ -586,6 +602,7 @@ pub fn write_without_sessions(whole: &mut dyn Read, to: &mut dyn Write) -> io::R
     host.restore(whole)?;
     let mut state = ClusterMetadata::clone(&host.own);
     state.accounts.end_all_sessions();
+    state.backups = BackupHistory::default();
     host.show(state);
     host.snapshot()(to)
 }

@@ -26,9 +26,11 @@ mod files;
 mod import;
 mod inbox;
 mod index_source;
+mod intake;
 mod kpis;
 mod leader;
 mod logs;
+mod measures;
 mod page;
 mod pool;
 mod privacy;
@@ -36,7 +38,7 @@ mod repeats;
 mod replica;
 mod reports;
 mod resources;
-mod scores;
+mod retention;
 mod search;
 mod segments;
 mod settings;
@@ -71,9 +73,11 @@ pub use crate::query::facts::*;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
 pub use crate::query::inbox::*;
+pub use crate::query::intake::*;
 pub use crate::query::kpis::*;
 pub use crate::query::leader::*;
 pub use crate::query::logs::*;
+pub use crate::query::measures::*;
 pub use crate::query::page::*;
 pub use crate::query::pool::*;
 pub use crate::query::privacy::*;
@@ -81,7 +85,7 @@ pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
 pub use crate::query::resources::*;
-pub use crate::query::scores::*;
+pub use crate::query::retention::*;
 pub use crate::query::search::*;
 pub use crate::query::settings::*;
 pub use crate::query::summary::*;
@@ -115,6 +119,11 @@ pub struct AnyQuery(WireQuery);
 pub struct AnyOutput(WireOutput);
 
 impl AnyQuery {
+    /// Returns whether the query reads every conversation of a period from the index, which can take many seconds.
+    pub(crate) fn scans_index(&self) -> bool {
+        matches!(self.0, WireQuery::MeasureConversations(_) | WireQuery::ListMeasured(_))
+    }
+
     /// Returns the output of `answer` if this query has the type `Q`. Lets a test double answer selected queries.
     pub fn answer_with<Q: Query>(&self, answer: impl FnOnce(&Q) -> Q::Output) -> Option<AnyOutput> {
         Q::from_any(self).map(answer).map(Q::wrap_output)
@@ -266,7 +275,11 @@ queries! {
         ContactHistory: Plain -> Vec<ConversationView>,
         Queues: Settings -> Vec<QueueRecord>,
         Skills: Plain -> BTreeMap<SkillName, String>,
+        TimeZone: Plain -> String,
+        HasSlas: Plain -> bool,
         Rules: Settings -> RuleSet,
+        CompanyOf: Plain -> Option<CustomerId>,
+        RulesAndCompany: Settings -> (RuleSet, Option<CustomerId>),
         Settings: Settings -> TenantSettings,
         Policy: Settings -> VersionedPolicy,
         PolicyVersions: Plain -> Vec<PolicyVersionRecord>,
@@ -292,7 +305,8 @@ queries! {
         ErasedFiles: Plain -> ErasedFilesPage,
         Holds: Plain -> Vec<HoldRecord>,
         IsHeld: Plain -> bool,
-        FeedbackScores: Scan -> ScorePage,
+        CountRetained: Scan -> RetentionCounts,
+        AuditRange: Plain -> (u64, u64),
         ConversationFacts: Scan -> FactPage,
         PresenceFacts: Scan -> Vec<(AgentId, Millis, Presence)>,
         StoredDays: Scan -> Box<DayList>,
@@ -303,6 +317,7 @@ queries! {
         Summarize: Plain -> RowSummary,
         SavedViews: Plain -> Vec<(routing::ids::ViewId, routing::saved_views::SavedView)>,
         InboxChanges: Plain -> InboxDelta,
+        RuleStates: Plain -> BTreeMap<String, routing::automation::RuleState>,
         ViewsOfContact: Plain -> Vec<(AgentId, routing::ids::ViewId)>,
     }
     leader {
@@ -316,6 +331,8 @@ queries! {
         SearchContacts -> FoundContacts,
         IndexStatus -> IndexReport,
         CountConversations -> Vec<Option<u64>>,
+        MeasureConversations -> Measurements,
+        ListMeasured -> MeasuredPage,
     }
 }
 

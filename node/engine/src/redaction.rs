@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use policy::resources::{RedactionRule, Redactor, Resource};
+use routing::automation::{AutomationCommand, Operation};
 use routing::channels::DeliveryStatus;
 use routing::command::{Body, Command, ImportedConversation, ImportedEntry, PresenceChange, TOKEN_ATTRIBUTES, Value};
 use routing::contacts::{ContactUpdate, FeedbackKind};
@@ -38,6 +39,8 @@ pub(crate) fn compile(rules: &[ResourceVersion]) -> Result<Redactor, EngineError
 /// A part of a command that a user wrote.
 pub(crate) enum UserText<'a> {
     Body(&'a mut Body),
+    /// A CloudEvent as JSON. Rules must still recognize its type and source.
+    Event(&'a mut String),
     /// Free text, with its maximum length in bytes.
     Text(&'a mut String, usize),
     /// A name or address that must stay usable, so only card numbers are masked.
@@ -57,6 +60,7 @@ impl UserText<'_> {
         };
         match self {
             Self::Body(body) => redact_body(rules, body),
+            Self::Event(json) => rules.redact_json(json, &["specversion", "type", "source"]),
             Self::Text(text, max_bytes) => within(text, max_bytes, |text| rules.redact(text)),
             Self::Identifier(text) => rules.redact_cards(text),
             Self::Email(email) => email.edit_text(|text| rules.redact(text)),
@@ -160,6 +164,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             .iter_mut()
             .flat_map(|(_, update)| contact_text(update))
             .collect(),
+        Command::Automation(command) => automation_text(command),
         Command::ApplyTurn(turn) => turn_text(turn),
         Command::Import(batch) => batch.conversations.iter_mut().flat_map(imported_text).collect(),
         Command::Rate { comment, .. } => comment.iter_mut().map(|text| Text(text, REMARK_MAX_BYTES)).collect(),
@@ -261,6 +266,28 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Reroute { .. }
         | Command::SetPushSubscription { .. } => Vec::new(),
     }
+}
+
+fn automation_text(command: &mut AutomationCommand) -> Vec<UserText<'_>> {
+    let plan = match command {
+        AutomationCommand::RunRule(run) => &mut run.plan,
+        AutomationCommand::RunMacro(run) => &mut run.plan,
+        AutomationCommand::ReceiveEvent { event, .. } => return vec![UserText::Event(&mut event.json)],
+        AutomationCommand::Advance(_) => return Vec::new(),
+    };
+    let mut found = Vec::new();
+    for step in &mut plan.steps {
+        match &mut step.operation {
+            Operation::Update(update) => found.push(UserText::AttributeChanges(&mut update.attributes)),
+            Operation::Reply(body) | Operation::Note(body) => found.push(UserText::Body(body)),
+            Operation::Start(start) => found.extend([
+                UserText::Attributes(&mut start.attributes),
+                UserText::Body(&mut start.body),
+            ]),
+            Operation::CallWebhook(_) | Operation::Fail(_) => {}
+        }
+    }
+    found
 }
 
 fn file_name(name: &mut String) -> Vec<UserText<'_>> {

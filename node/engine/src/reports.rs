@@ -4,12 +4,14 @@
 //! and finally in a rollup, an archived object that also holds sums over longer spans.
 
 mod builder;
+pub mod calendar;
 pub mod intraday;
 pub(crate) mod presence;
 mod request;
 mod rollup;
 pub(crate) mod sealing;
 pub(crate) mod source;
+pub mod spreadsheet;
 #[cfg(test)]
 mod tests;
 pub mod wallboard;

@@ -2,7 +2,6 @@
 
 pub mod applied_events;
 pub mod block;
-pub mod feedback;
 pub mod log_codec;
 pub mod log_encryption;
 pub mod provided_details;

@@ -67,6 +67,16 @@ pub fn decode_text(bytes: &[u8], charset: Option<&str>) -> String {
     }
 }
 
+/// Returns the name of the charset that unlabeled text most likely has, such as `Shift_JIS`.
+pub fn detect_charset(bytes: &[u8]) -> &'static str {
+    match Encoding::for_bom(bytes) {
+        Some((encoding, _)) if encoding != UTF_8 => "UTF-16",
+        _ if bytes.is_ascii() && bytes.windows(3).any(|escape| escape == b"\x1b$B") => ISO_2022_JP.name(),
+        _ if std::str::from_utf8(bytes).is_ok() => UTF_8.name(),
+        _ => detect(bytes, UTF_8).name(),
+    }
+}
+
 /// Returns the encoding for a lowercase label. ASCII counts as no label, because it says nothing about 8-bit text.
 pub(crate) fn encoding_for(label: &str) -> Option<&'static Encoding> {
     let number = ["cp", "windows", "ms"]

@@ -36,7 +36,7 @@ mod tnef;
 mod transfer;
 
 pub use self::address::parse_mailboxes;
-pub use self::charset::decode_text;
+pub use self::charset::{decode_text, detect_charset};
 pub use self::header::decode_header;
 pub use self::message::{Attachment, HeaderField, Mailbox, Message, ParseError};
 pub use self::parser::{parse, parse_headers};

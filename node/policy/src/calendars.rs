@@ -434,4 +434,6 @@ fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Ambiguity) -> Result<Mil
 }
 
 #[cfg(test)]
+mod sla_tests;
+#[cfg(test)]
 mod tests;

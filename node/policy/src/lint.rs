@@ -13,6 +13,7 @@ mod channels;
 mod moves;
 mod queues;
 mod rules;
+mod slas;
 mod starvation;
 mod unroutable;
 
@@ -57,6 +58,8 @@ pub enum FindingSubject {
     Rule(usize, Option<usize>),
     /// The fallback, which routes conversations that match no rule.
     Fallback,
+    /// An SLA policy, by zero-based index.
+    Sla(usize),
     /// A channel account, by its position among the accounts and its name.
     Channel(usize, String),
 }
@@ -158,6 +161,7 @@ impl FindingLocation {
             FindingSubject::Rule(at, None) => format!("/rules/{at}"),
             FindingSubject::Rule(at, Some(part)) => format!("/rules/{at}/parts/{part}/classification"),
             FindingSubject::Fallback => "/fallback".to_owned(),
+            FindingSubject::Sla(at) => format!("/slas/{at}"),
             FindingSubject::Channel(_, name) => {
                 format!("/resources/channel/{}", name.replace('~', "~0").replace('/', "~1"))
             }
@@ -166,6 +170,15 @@ impl FindingLocation {
             "" => return thing,
             "closed_move_to" => "when_closed",
             "offer_timeout" => "offer_timeout_ms",
+            "short_abandon" => "short_abandon_ms",
+            "silent_abandon" => "silent_abandon_ms",
+            "credit" => "order",
+            key @ ("weight" | "rank" | "ratio" | "cost") if matches!(self.thing, FindingSubject::Queue(_)) => {
+                return format!("{thing}/cross_queue/{key}");
+            }
+            "first_response" => "first_response_ms",
+            "next_response" => "next_response_ms",
+            "resolution" => "resolution_ms",
             "return_wait" => "return_when_full",
             "channels" => "capacity/channels",
             key => key,
@@ -185,6 +198,7 @@ impl FindingLocation {
             FindingSubject::Rule(at, None) => format!("rule[{at}]"),
             FindingSubject::Rule(at, Some(part)) => format!("rule[{at}].parts[{part}]"),
             FindingSubject::Fallback => "fallback".to_owned(),
+            FindingSubject::Sla(at) => format!("sla[{at}]"),
             FindingSubject::Channel(at, _) => format!("channel[{at}]"),
         };
         let key = if self.key.is_empty() {
@@ -208,6 +222,7 @@ pub fn lint(policy: &Policy, agents: &Agents, now_ms: Millis) -> Vec<Finding> {
     let mut look = Linter::new(policy, agents);
     look.rules();
     look.queues();
+    look.slas();
     look.moves();
     look.starving();
     look.calendars(now_ms);
@@ -302,6 +317,10 @@ impl<'a> Linter<'a> {
                 }
             }
             FindingSubject::Fallback => "fallback".to_owned(),
+            FindingSubject::Sla(at) => format!(
+                "SLA policy `{}`",
+                self.policy.slas.get(*at).map_or("?", |sla| &sla.name)
+            ),
             FindingSubject::Channel(_, name) => format!("channel `{name}`"),
         }
     }

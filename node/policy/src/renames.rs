@@ -7,7 +7,6 @@
 /// In a location, `[]` marks a list, and a trailing `=` means that a value of the key was renamed. An empty location is
 /// the top level, which holds the resource kinds.
 const RENAMES: &[(&str, &str, &str)] = &[
-    ("", "macro", "canned_response"),
     ("", "mask", "redaction_rule"),
     ("", "model", "llm_provider"),
     ("", "system", "integration"),

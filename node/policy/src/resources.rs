@@ -19,11 +19,14 @@ use crate::toml_input::Item;
 mod agent_status;
 mod article;
 mod assistant;
+mod automation_action;
+mod automation_rule;
 mod blocklist;
 mod bot;
 mod campaign;
 mod canned_response;
 mod channel;
+mod costs;
 mod custom_field;
 mod disposition;
 mod flow;
@@ -32,6 +35,7 @@ mod llm_provider;
 mod mailbox_oauth;
 mod mailbox_sending;
 mod redaction_rule;
+mod report_schedule;
 mod retention_rule;
 mod role;
 mod secret;
@@ -47,6 +51,8 @@ mod widget;
 pub use agent_status::AgentStatus;
 pub use article::Article;
 pub use assistant::Assistant;
+pub use automation_action::AutomationAction;
+pub use automation_rule::{AutomationRule, AutomationTrigger, Macro};
 pub use blocklist::{Blocklist, BlocklistEntry};
 pub use bot::Bot;
 pub use campaign::{Campaign, CampaignMessage};
@@ -55,6 +61,7 @@ pub use channel::{
     ChannelAccount, ChannelDriver, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, PushService,
     ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
+pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
@@ -65,6 +72,7 @@ pub use llm_provider::LlmProvider;
 pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
 pub use mailbox_sending::{PlusAddressing, render_signature};
 pub use redaction_rule::{RedactionRule, Redactor};
+pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;
 pub use secret::Secret;
@@ -78,7 +86,7 @@ pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 26] = [
+pub const KINDS: [Kind; 30] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -105,6 +113,10 @@ pub const KINDS: [Kind; 26] = [
     Kind::of::<Survey>(),
     Kind::of::<Widget>(),
     Kind::of::<BlocklistEntry>(),
+    Kind::of::<AutomationRule>(),
+    Kind::of::<Macro>(),
+    Kind::of::<Costs>(),
+    Kind::of::<ReportSchedule>(),
 ];
 
 /// The body of a named configuration resource, such as a webhook or a canned response.
@@ -127,9 +139,14 @@ pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
         Vec::new()
     }
 
-    /// Checks constraints that the schema cannot express. Returns the invalid field's name and an error message, or
-    /// `None` if the resource is valid.
+    /// Checks constraints that the schema cannot express. Returns the invalid field's path, such as `email/smtp`, and
+    /// an error message, or `None` if the resource is valid.
     fn validation_error(&self) -> Option<(&'static str, String)> {
+        None
+    }
+
+    /// Like [`Self::validation_error`], for fields whose path contains a list index, such as `steps/2/next`.
+    fn nested_error(&self) -> Option<(String, String)> {
         None
     }
 }
@@ -183,8 +200,16 @@ impl Kind {
             needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {
                 let said: T = schema_reader::read(item, names, faults)?;
-                if let Some((field, wrong)) = said.validation_error() {
-                    faults.push(item.at([field]).fault("invalid_value", wrong, ""));
+                let error = said
+                    .validation_error()
+                    .map(|(path, message)| (path.to_owned(), message));
+                if let Some((path, message)) = error.or_else(|| said.nested_error()) {
+                    let mut fault = item.at(path.split('/')).fault("invalid_value", message, "");
+                    if item.line == 0 {
+                        // In JSON, the pointer names the field even if it was omitted, so that a form can mark it.
+                        fault.path = format!("{}/{path}", item.path);
+                    }
+                    faults.push(fault);
                     return None;
                 }
                 Some(ResourceContent {

@@ -3,7 +3,8 @@
 //! Rules are evaluated before a command enters the Raft log. The command carries the result, so replicas never evaluate
 //! rules.
 //!
-//! A rule's `when` is a CEL expression with these variables:
+//! A rule has [conditions](routing::conditions) and an optional CEL expression, `when`. Both must hold. The expression
+//! has these variables:
 //!
 //! - `attributes`: a map of the conversation's attributes.
 //! - `trusted`: the attributes set by a signed token or by staff ([`protocol::attribute::origin`]).
@@ -14,7 +15,9 @@
 //! in [`Classified::failed`]. When a rule is saved, [`check()`] limits its size and depth and rejects nested loops.
 
 mod check;
+mod syntax;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -23,6 +26,7 @@ use cel::objects::{Key, Map};
 use cel::{Context, Env, ExecutionError, Program};
 use moka::sync::Cache;
 use routing::command::Value;
+use routing::conditions::Facts;
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
 use routing::limits::{ADMISSION_QUEUES_MAX, PRIORITY_DEFAULT, REQUIREMENTS_MAX};
 use routing::random::SplitMix64;
@@ -48,6 +52,8 @@ pub struct RuleContext<'a> {
     pub channel: &'a Channel,
     /// The customer's ID, which rules see as the string `customer`.
     pub customer: &'a CustomerId,
+    /// The text of the first message, if the conversation starts with one.
+    pub message: Option<&'a str>,
 }
 
 /// Routing options in the request that starts a conversation. They override or extend the result of the routing rules.
@@ -154,10 +160,23 @@ impl Classifier {
         draw: u64,
     ) -> Result<Classified, ClassifyError> {
         let mut failed = Vec::new();
-        let context = self.context(situation);
+        let context = LazyCell::new(|| self.context(situation));
+        let facts = Facts {
+            channel: Some(situation.channel),
+            customer: Some(situation.customer),
+            tags: Some(situation.tags),
+            attributes: Some(situation.attributes),
+            message: situation.message,
+            ..Facts::default()
+        };
         let mut found = None;
-        for rule in rules {
-            match self.matches(rule, &context) {
+        for rule in rules.iter().filter(|rule| rule.conditions.matches(&facts)) {
+            let outcome = if rule.when.is_empty() {
+                Ok(true)
+            } else {
+                self.matches(rule, &context)
+            };
+            match outcome {
                 Ok(true) => {
                     found = part(rule, draw).map(|part| (part, Some(rule.name.clone())));
                     break;

@@ -133,7 +133,11 @@ pub fn read<T: ToSchema + DeserializeOwned + 'static>(
         Ok(value) => Some(value),
         // The value violates a constraint that the schema does not express.
         Err(error) => {
-            let keys: Vec<String> = error.path().iter().map(ToString::to_string).collect();
+            let keys: Vec<String> = error
+                .path()
+                .iter()
+                .map(|key| key.to_string().replace(['[', ']'], ""))
+                .collect();
             let at = item.at(keys.iter().map(String::as_str));
             faults.push(at.fault("invalid_value", error.inner().to_string(), ""));
             None
@@ -452,7 +456,29 @@ impl<'a> Reader<'a> {
                 self.faults.push(missing);
             }
         }
+        if self
+            .parts
+            .get("Condition")
+            .is_some_and(|condition| std::ptr::eq(condition, schema))
+        {
+            self.condition_names(item, &mut read);
+        }
         read.into()
+    }
+
+    /// Resolves the names of queues and agents in a condition, whose schema cannot say which values are IDs.
+    fn condition_names(&mut self, item: &Item, condition: &mut Map<String, Value>) {
+        let kind = match condition.get("field").and_then(Value::as_str) {
+            Some("queue") => Kind::Queue,
+            Some("assignee") => Kind::Agent,
+            _ => return,
+        };
+        let values = condition.get_mut("values").and_then(Value::as_array_mut);
+        for value in values.into_iter().flatten() {
+            if let Some(name) = value.as_str() {
+                *value = self.named(kind, &Value::Null, name, item.at(["values"]));
+            }
+        }
     }
 
     /// Returns the key to use for a map entry. If the schema expects IDs as keys, a name is resolved to its ID.

@@ -23,7 +23,9 @@ use std::fmt;
 
 use routing::ids::SkillName;
 use routing::resources::ResourceId;
-use routing::settings::{AgentSettings, CalendarSettings, Classification, QueueSettings, RoutingSettings, Rule};
+use routing::settings::{
+    AgentSettings, CalendarSettings, Classification, QueueSettings, RoutingSettings, Rule, SlaPolicy,
+};
 
 pub use plan::{Existing, Plan, PlanError};
 pub use write::Named;
@@ -50,6 +52,8 @@ pub struct TenantFile {
     pub rules: Vec<Rule>,
     /// The routing for conversations that match no rule.
     pub fallback: Option<Classification>,
+    /// The SLA policies, in evaluation order.
+    pub slas: Vec<SlaPolicy>,
     /// The keys that verify the signatures of the tenant's authentication tokens.
     pub keys: Vec<TenantKey>,
     /// The staff sign-in settings, if the file has a `[login]` table.

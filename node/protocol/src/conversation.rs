@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use routing::automation::ActionResult;
 use routing::channels::UNCONFIRMED;
 use routing::command::{Body, Principal, Reader, Role};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
@@ -11,6 +12,7 @@ use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, Queu
 use routing::quarantine::QuarantineReason;
 use routing::roles::API_KEY_PREFIX;
 use routing::settings::AgentSettings;
+use routing::sla::{SlaAlert, SlaMetric};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -18,6 +20,7 @@ use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::origin::{Verification, callback_verification, verification_of};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 use crate::email::EmailEntry;
+use crate::sla::SlaProgress;
 use crate::update::UpdatedField;
 
 /// Someone who takes part in a conversation, identified as the source of a message, read receipt or typing indicator.
@@ -236,6 +239,17 @@ pub enum EntryContent {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         private: bool,
     },
+    /// An SLA deadline is near or has passed. Visible only to staff.
+    Sla {
+        /// Whether this is a warning or a breach.
+        alert: SlaAlert,
+        /// The metric that the deadline is for.
+        metric: SlaMetric,
+        /// The name of the SLA policy.
+        policy: String,
+        /// The deadline, in Unix milliseconds.
+        due_ms: Millis,
+    },
     /// Staff continued the conversation on another channel. Visible only to staff.
     ChannelChanged {
         /// The new channel, such as `email`.
@@ -296,9 +310,30 @@ pub enum EntryContent {
         /// Whether the other conversation is the source or the target.
         direction: MergeDirection,
     },
+    /// An automation rule or a macro ran. Visible only to staff.
+    Automation {
+        /// The name of the `automation_rule` or `macro` resource.
+        name: String,
+        /// Its title at the time.
+        title: String,
+        /// Whether it was a macro.
+        is_macro: bool,
+        /// The user of the macro, or the system for a rule.
+        by: Party,
+        /// The result of each action, in order.
+        results: Vec<ActionResult>,
+    },
     /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
+}
+
+fn editor(by: Option<&Principal>) -> Party {
+    match by {
+        None => Party::System,
+        Some(Principal::Agent(agent)) => Party::Agent { agent: *agent },
+        Some(_) => MessageAuthor::Supervisor(by.cloned()).into(),
+    }
 }
 
 impl TranscriptEntry {
@@ -332,12 +367,15 @@ impl TranscriptEntry {
             },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
             EntryKind::Updated { by, change } => EntryContent::Updated {
-                by: match by {
-                    None => Party::System,
-                    Some(Principal::Agent(agent)) => Party::Agent { agent: *agent },
-                    Some(_) => MessageAuthor::Supervisor(by.clone()).into(),
-                },
+                by: editor(by.as_ref()),
                 change: change.clone().into(),
+            },
+            EntryKind::Automation(run) => EntryContent::Automation {
+                name: run.name.clone(),
+                title: run.title.clone(),
+                is_macro: run.by.is_some(),
+                by: editor(run.by.as_ref()),
+                results: run.results.clone(),
             },
             &EntryKind::Merged {
                 conversation,
@@ -393,6 +431,17 @@ impl TranscriptEntry {
             },
             EntryKind::ChannelChanged { channel } => EntryContent::ChannelChanged {
                 channel: channel.0.clone(),
+            },
+            EntryKind::Sla {
+                alert,
+                metric,
+                policy,
+                due_ms,
+            } => EntryContent::Sla {
+                alert: *alert,
+                metric: *metric,
+                policy: policy.clone(),
+                due_ms: *due_ms,
             },
             EntryKind::Identified { was } => EntryContent::Identified { was: was.0.clone() },
             EntryKind::Email { of, email } => EntryContent::Email(Box::new(EmailEntry::new(*of, (**email).clone()))),
@@ -496,6 +545,11 @@ pub struct Conversation {
     /// The end of the snooze, in milliseconds since the Unix epoch. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snoozed_until_ms: Option<Millis>,
+    /// The SLA deadlines and results, if a policy applies or has applied. Visible only to staff. A message that only
+    /// starts or stops the next response clock causes no `conversation` frame.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sla: Option<SlaProgress>,
     /// The values of custom fields, by the name of their `conversation_field` resource. Visible only to staff.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = BTreeMap<String, Attribute>)]
@@ -694,6 +748,7 @@ impl Conversation {
             updated_at_ms: staff.then_some(view.updated_at_ms),
             awaiting_reply: staff.then_some(view.awaiting_reply),
             snoozed_until_ms: view.snoozed_until_ms,
+            sla: view.sla.as_deref().filter(|_| staff).and_then(SlaProgress::new),
             fields: view
                 .fields()
                 .map(|(name, value)| (name.to_owned(), value.into()))

@@ -31,6 +31,7 @@ pub mod inbox;
 pub mod limits;
 pub mod login;
 pub mod mailbox;
+pub mod sla;
 pub mod status;
 pub mod token;
 pub mod update;

@@ -21,7 +21,7 @@ pub struct RunMetrics {
     pub name: String,
     /// The metrics of all queues combined.
     pub all: Numbers,
-    /// The metrics of each queue, by queue name. Conversations that never entered a queue are listed under `-`.
+    /// The metrics of each queue, by queue name. Conversations that never entered a queue count only in `all`.
     pub queues: BTreeMap<String, Numbers>,
     /// The fraction of agents' available time during which they had work, from 0 to 1. `None` for recorded history, or
     /// if no agent was available.
@@ -89,9 +89,8 @@ impl Numbers {
 pub struct Queues(pub BTreeMap<QueueId, (String, u64)>);
 
 impl Queues {
-    fn name(&self, queue: Option<QueueId>) -> String {
-        let known = queue.and_then(|queue| self.0.get(&queue));
-        known.map_or_else(|| "-".to_owned(), |(name, _)| name.clone())
+    fn name(&self, queue: Option<QueueId>) -> Option<String> {
+        self.0.get(&queue?).map(|(name, _)| name.clone())
     }
 
     fn target_ms(&self, queue: Option<QueueId>) -> u64 {
@@ -174,8 +173,10 @@ impl Collector {
     fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, status: WaitOutcome) {
         let target_ms = self.queues.target_ms(queue);
         self.all.add(waited_ms, status, target_ms);
-        let tally = self.by_queue.entry(self.queues.name(queue)).or_default();
-        tally.add(waited_ms, status, target_ms);
+        // A conversation that no queue admitted, or whose queue was deleted, counts only in the total.
+        if let Some(name) = self.queues.name(queue) {
+            self.by_queue.entry(name).or_default().add(waited_ms, status, target_ms);
+        }
         let quarter = self
             .quarters
             .entry(arrived_at_ms / INTERVAL_MS * INTERVAL_MS)

@@ -1,14 +1,16 @@
 //! Replays recorded customer arrivals and agent shifts under a given routing policy. The simulator uses the production
 //! routing code.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use routing::command::{Command, PresenceChange, Principal};
+use routing::conditions::{Condition, Field};
 use routing::event::CloseOutcome;
 use routing::ids::{AgentId, CustomerId, Millis, QueueId};
-use routing::settings::{AgentSettings, Classification, Policy};
+use routing::settings::{AgentSettings, Classification, Policy, Rule};
 use routing::simulation::{Arrival, Input, InputKind, Patience, Reply, Service, SimulationError, World};
 use routing::view::Presence;
 
@@ -199,6 +201,7 @@ fn classification(
     }
     let customer = CustomerId(of.conversation.to_string());
     let situation = RuleContext {
+        message: None,
         attributes: &of.attributes,
         tags: &of.tags,
         channel: &of.channel,
@@ -207,7 +210,7 @@ fn classification(
     let policy = &plan.policy;
     let fallback = fallback_of(policy);
     let found = classifier.classify(
-        &policy.rules,
+        &without_message_conditions(&policy.rules, of.rule.as_deref()),
         fallback.as_ref(),
         situation,
         &RoutingOverrides::default(),
@@ -221,6 +224,26 @@ fn classification(
         true => as_recorded().or(found),
         false => found.or_else(as_recorded),
     }
+}
+
+/// Replaces the conditions on the first message, whose text a trace does not contain. They count as true in the rule
+/// named `recorded`, which matched the real conversation, and as false in all others.
+fn without_message_conditions<'a>(rules: &'a [Rule], recorded: Option<&str>) -> Cow<'a, [Rule]> {
+    if !rules.iter().any(|rule| rule.conditions.tests(&Field::Message)) {
+        return Cow::Borrowed(rules);
+    }
+    let remove = |list: &mut Vec<Condition>| list.extract_if(.., |one| one.field == Field::Message).count() > 0;
+    let mut rules = rules.to_vec();
+    rules.retain_mut(|rule| {
+        let (in_all, in_any) = (remove(&mut rule.conditions.all), remove(&mut rule.conditions.any));
+        let holds = recorded == Some(rule.name.as_str());
+        if holds && in_any {
+            rule.conditions.any.clear();
+        }
+        let needs_message = in_all || (in_any && rule.conditions.any.is_empty());
+        holds || !needs_message
+    });
+    Cow::Owned(rules)
 }
 
 /// Converts the trace's presence changes into agent commands. Changes that the original policy caused, such as going

@@ -45,7 +45,7 @@ pub fn table(runs: &[RunMetrics]) -> String {
     queues.sort();
     queues.dedup();
     for queue in queues {
-        lines.push(section(if queue == "-" { "no queue" } else { queue }));
+        lines.push(section(queue));
         let nothing = Numbers::default();
         for (what, read) in ROWS {
             lines.push(row(

@@ -134,6 +134,7 @@ fn reclassifying_with_same_policy_preserves_splits_and_preferences() {
     let mut policy = policy(&[("support", SUPPORT), ("pilot", PILOT)]);
     policy.rules.push(Rule {
         name: "pilot".to_owned(),
+        conditions: Default::default(),
         when: "true".to_owned(),
         parts: vec![(2, part(SUPPORT)), (1, part(PILOT))],
     });
@@ -284,6 +285,7 @@ fn new_rule_applies_to_conversations_that_used_the_fallback() {
     };
     new.rules = vec![Rule {
         name: "all".to_owned(),
+        conditions: Default::default(),
         when: "true".to_owned(),
         parts: vec![(1, to_sales)],
     }];
@@ -301,6 +303,34 @@ fn new_rule_applies_to_conversations_that_used_the_fallback() {
         late.unwrap_err().to_string(),
         "new: the simulation took too long and was aborted"
     );
+}
+
+#[test]
+fn message_conditions_hold_only_in_the_recorded_rule() {
+    use routing::conditions::{Condition, Conditions, Field, Operator};
+
+    let (mut trace, sales) = (trace(), QueueId(5));
+    for conversation in &mut trace.conversations[..7] {
+        conversation.rule = Some("quotes".to_owned());
+    }
+    let to_sales = Classification {
+        queues: vec![sales],
+        ..Classification::default()
+    };
+    let rule = |name: &str, operator| Rule {
+        name: name.to_owned(),
+        conditions: Conditions::all([Condition::new(Field::Message, operator, ["quote"])]),
+        when: String::new(),
+        parts: vec![(1, to_sales.clone())],
+    };
+    let mut new = policy(&[("support", SUPPORT), ("sales", sales)]);
+    new.rules = vec![
+        rule("quotes", Operator::Contains),
+        rule("others", Operator::NotContains),
+    ];
+    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("the plan is valid");
+    let outcome = simulate(&trace, &People::of(&trace.conversations), &plan, 0).expect("the simulation succeeds");
+    assert_eq!(outcome.queues["sales"].offered, 7);
 }
 
 #[test]

@@ -52,8 +52,6 @@ pub const REPLAY_HOURS_MAX: u64 = 32 * 24;
 pub const REPLAY_CONVERSATIONS_MAX: usize = 20_000;
 /// The total time allowed for all simulation runs of one replay.
 pub const REPLAY_DEADLINE: Duration = Duration::from_secs(60);
-/// The maximum number of free-text comments in a feedback report.
-pub const FEEDBACK_COMMENTS_MAX: usize = 200;
 /// How long a survey can be answered after its conversation ends, in milliseconds.
 pub const SURVEY_OPEN_MS: u64 = 30 * 86_400_000;
 /// The attribution window for sales, in milliseconds. An order placed within this time after a conversation is credited
@@ -65,7 +63,7 @@ pub const ORDERS_MAX: usize = 20;
 pub const ORDER_CONVERSATIONS_MAX: usize = 20;
 /// The maximum monetary total of a customer's order, in any currency.
 pub const ORDER_TOTAL_MAX: f64 = 1e9;
-/// The maximum number of stored rows that a feedback report or a replay may scan.
+/// The maximum number of stored rows that a replay may scan.
 pub const REPORT_ROWS_READ_MAX: usize = 500_000;
 /// The number of stored rows that a report reads per batch.
 pub const REPORT_PAGE: usize = 1_000;

@@ -6,6 +6,7 @@
 
 pub mod analytics;
 pub mod archive;
+pub mod automation;
 pub mod counted;
 mod expiring;
 pub mod inbox;
@@ -412,6 +413,15 @@ pub fn archive_store_request(op: &'static str, outcome: &'static str) {
 pub fn conversation_offered(tenant: &str, queue: &str) {
     counter!("kaiwa_conversations_offered_total", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .increment(1);
+}
+
+/// Counts an SLA target that was met or breached.
+pub fn sla_result(tenant: &str, policy: &str, metric: &'static str, is_met: bool) {
+    // Both series are created together, so that `increase()` can see the first breach.
+    for (result, count) in [("met", is_met), ("breached", !is_met)] {
+        counter!("kaiwa_sla_results_total", "tenant" => tenant.to_owned(), "policy" => policy.to_owned(), "metric" => metric, "result" => result)
+            .increment(count.into());
+    }
 }
 
 /// Counts a closed conversation, by queue and outcome.

@@ -3,6 +3,9 @@
 mod fixtures;
 mod model;
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use routing::event::Phase;
 use routing::ids::{AgentId, ConversationId, CustomerId, QueueId, TenantId};
 use routing::keys::{CustomerNumber, RuleNumber};
@@ -51,11 +54,45 @@ conformance_tests!(
     cursors_survive_changes,
     rejects_invalid_queries,
     finds_contacts,
+    scans_the_current_facts_of_each_match,
     expires_by_rule_and_time,
     only_clear_creates_an_index,
     purge_keeps_live_documents,
     agrees_with_a_naive_model,
 );
+
+async fn scans_the_current_facts_of_each_match(mut fixture: Fixture) {
+    let with_facts = |number, facts: &[u8]| ConversationDocument {
+        facts: facts.to_vec(),
+        ..conversation(number, &[])
+    };
+    let facts: [&[u8]; 7] = [
+        b"replaced",
+        b"deleted",
+        b"filtered",
+        b"",
+        b"same",
+        b"same",
+        &[0xff; 24_000],
+    ];
+    fixture
+        .put((1..).zip(facts).map(|(number, facts)| with_facts(number, facts)))
+        .await;
+    fixture
+        .apply(vec![
+            Change::Conversation(with_facts(1, b"\0new")),
+            Change::DeleteConversation(id(2)),
+        ])
+        .await;
+
+    let found = Arc::new(Mutex::new(Vec::new()));
+    let shared = Arc::clone(&found);
+    let visit = Arc::new(move |facts: &[u8]| shared.lock().push(facts.to_vec()));
+    let filter = Filter::Not(Box::new(Filter::Id(id(3))));
+    fixture.engine.scan_facts(fixture.tenant, &filter, visit).await.unwrap();
+    found.lock().sort();
+    assert_eq!(*found.lock(), [b"\0new".as_slice(), facts[4], facts[5], facts[6]]);
+}
 
 async fn alternatives_stand_in_for_words(mut fixture: Fixture) {
     let texts = (1..).zip(["refund", "refund for Nora", "refund", "invoice"]);

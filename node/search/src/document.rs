@@ -36,10 +36,15 @@ pub struct ConversationDocument {
     pub updated_at_ms: Millis,
     /// When the conversation was closed, or `None` while it is open.
     pub closed_at_ms: Option<Millis>,
+    /// The nearest SLA deadline, if a clock is running.
+    pub sla_due_ms: Option<Millis>,
     /// Searchable text that ranks higher than `text`, such as the subject.
     pub title: Vec<String>,
     /// The searchable text, with one item per message. A phrase never spans two items.
     pub text: Vec<String>,
+    /// What [`crate::SearchIndex::scan_facts`] returns: at most 24,000 bytes in a format that the writer chooses, or none
+    /// to leave the conversation out. Common prefixes are stored once.
+    pub facts: Vec<u8>,
 }
 
 impl ConversationDocument {
@@ -60,8 +65,10 @@ impl ConversationDocument {
             started_at_ms: 0,
             updated_at_ms: 0,
             closed_at_ms: None,
+            sla_due_ms: None,
             title: Vec::new(),
             text: Vec::new(),
+            facts: Vec::new(),
         }
     }
 }

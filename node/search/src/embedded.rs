@@ -23,9 +23,9 @@ use tokio::sync::Semaphore;
 use self::slot::Slot;
 use crate::document::{Change, Position};
 use crate::error::SearchError;
-use crate::index::SearchIndex;
-use crate::plan::{Hits, Plan};
-use crate::query::{ContactQuery, ConversationQuery, Page};
+use crate::index::{FactsVisitor, SearchIndex};
+use crate::plan::{Condition, Hits, Plan};
+use crate::query::{ContactQuery, ConversationQuery, Filter, Page};
 use crate::record::Kind;
 
 /// The number of tenants that can write at the same time. Each needs an arena of up to 15 MB.
@@ -46,6 +46,8 @@ pub struct TantivyIndex {
     root: Option<PathBuf>,
     slots: Mutex<BTreeMap<TenantId, Arc<Slot>>>,
     searches: Arc<Semaphore>,
+    /// Scans take much longer than searches, which must not wait for them.
+    scans: Arc<Semaphore>,
     writes: Arc<Semaphore>,
 }
 
@@ -67,6 +69,7 @@ impl TantivyIndex {
             slots: Mutex::default(),
             // At least two, so that one slow search does not block every list.
             searches: Arc::new(Semaphore::new((cores / 2).clamp(2, 8))),
+            scans: Arc::new(Semaphore::new((cores / 4).clamp(2, 4))),
             writes: Arc::new(Semaphore::new(CONCURRENT_WRITES)),
         }
     }
@@ -138,6 +141,16 @@ impl SearchIndex for TantivyIndex {
         let plan = Plan::new(Kind::Contact, query)?;
         let found = self.search(tenant, &plan).await?;
         Ok(plan.page(found, |hit| hit.customer))
+    }
+
+    async fn scan_facts(&self, tenant: TenantId, filter: &Filter, visit: FactsVisitor) -> Result<(), SearchError> {
+        let (slot, condition) = (self.slot(tenant), Condition::conversations(filter));
+        let permit = Arc::clone(&self.scans).acquire_owned().await;
+        run_blocking(SEARCH_NICENESS, move || {
+            let _permit = permit;
+            slot.run(|index| collector::scan_facts(&index.reader.searcher(), &index.fields, &condition, &*visit))
+        })
+        .await
     }
 
     async fn purge(&self) -> Result<(), SearchError> {

@@ -1,11 +1,16 @@
 //! The interface that both engines implement.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use routing::ids::{ConversationId, CustomerId, TenantId};
 
 use crate::document::{Change, Position};
 use crate::error::SearchError;
-use crate::query::{ContactQuery, ConversationQuery, Page};
+use crate::query::{ContactQuery, ConversationQuery, Filter, Page};
+
+/// A function that receives the [`crate::ConversationDocument::facts`] of one conversation.
+pub type FactsVisitor = Arc<dyn Fn(&[u8]) + Send + Sync>;
 
 /// A search engine with one index per tenant.
 ///
@@ -49,6 +54,12 @@ pub trait SearchIndex: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the index is missing or unavailable, the cursor is invalid, or the query is too broad.
     async fn search_contacts(&self, tenant: TenantId, query: &ContactQuery) -> Result<Page<CustomerId>, SearchError>;
+
+    /// Calls `visit` once for each matching conversation that has facts, in any order, on a thread that may block.
+    ///
+    /// # Errors
+    /// Returns an error if the index is missing or unavailable. Some conversations may have been visited by then.
+    async fn scan_facts(&self, tenant: TenantId, filter: &Filter, visit: FactsVisitor) -> Result<(), SearchError>;
 
     /// Removes deleted and replaced documents from the files of all tenants. It rewrites every segment that has one, so
     /// call it only as often as the erasure deadline requires.

@@ -1,7 +1,9 @@
 //! The search index, with tantivy and OpenSearch engines.
 //!
-//! The index holds one document per conversation and one per contact. It is derived data: it returns only IDs, and it
-//! can be rebuilt at any time. [`open`] returns the configured [`SearchIndex`], and [`TantivyIndex::in_memory`] returns
+//! The index holds one document per conversation and one per contact. It is derived data: it returns only IDs and
+//! the facts for reports, and it can be rebuilt at any time.
+//!
+//! [`open`] returns the configured [`SearchIndex`], and [`TantivyIndex::in_memory`] returns
 //! one for tests. Use [`text`] to parse what people type and to highlight the results.
 //!
 //! Documents and queries are reduced to the same records and conditions for both engines, which only translate them.
@@ -28,10 +30,12 @@ use runtime::config::search::SearchSettings;
 pub use self::document::{Change, ContactDocument, ConversationDocument, Position};
 pub use self::embedded::TantivyIndex;
 pub use self::error::SearchError;
-pub use self::index::SearchIndex;
+pub use self::index::{FactsVisitor, SearchIndex};
 pub use self::opensearch::OpenSearchIndex;
 pub use self::plan::paginate;
-pub use self::query::{ContactQuery, ConversationQuery, Direction, Filter, Page, Query, Sort, SortKey, TimeField};
+pub use self::query::{
+    ContactQuery, ConversationQuery, Direction, Filter, NO_DEADLINE_MS, Page, Query, Sort, SortKey, TimeField,
+};
 pub use self::text::TextQuery;
 
 /// Returns the engine that the `[search]` settings select. It neither connects to a server nor opens an index.

@@ -9,6 +9,7 @@ mod dsl;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -21,9 +22,9 @@ use serde_json::{Value, json};
 use self::client::{Client, MAINTENANCE_TIMEOUT};
 use crate::document::{Change, Position};
 use crate::error::SearchError;
-use crate::index::SearchIndex;
+use crate::index::{FactsVisitor, SearchIndex};
 use crate::plan::{Condition, Hits, Operation, Plan};
-use crate::query::{ContactQuery, ConversationQuery, Page};
+use crate::query::{ContactQuery, ConversationQuery, Filter, Page};
 use crate::record::{Kind, VERSION};
 
 /// The size at which a bulk request is sent.
@@ -205,6 +206,23 @@ impl SearchIndex for OpenSearchIndex {
         let plan = Plan::new(Kind::Contact, query)?;
         let found = self.search(tenant, &plan).await?;
         Ok(plan.page(found, |hit| hit.customer))
+    }
+
+    async fn scan_facts(&self, tenant: TenantId, filter: &Filter, visit: FactsVisitor) -> Result<(), SearchError> {
+        let path = format!("{}/_search?allow_partial_search_results=false", self.index_name(tenant));
+        let mut body = dsl::scan(&Condition::conversations(filter));
+        loop {
+            let response = client::receive(self.client.request(Method::POST, &path).json(&body)).await?;
+            let visit = Arc::clone(&visit);
+            // Parsing a full page takes too long for a Tokio worker.
+            let page = tokio::task::spawn_blocking(move || {
+                dsl::visit_facts(&response.parse()?, &*visit).ok_or_else(client::malformed)
+            });
+            match page.await.map_err(SearchError::unavailable)?? {
+                Value::Null => return Ok(()),
+                last => body["search_after"] = last,
+            }
+        }
     }
 
     async fn purge(&self) -> Result<(), SearchError> {

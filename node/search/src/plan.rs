@@ -64,6 +64,13 @@ impl Condition {
         Self::Keywords(vec![keyword.encode()])
     }
 
+    pub(crate) fn conversations(filter: &Filter) -> Self {
+        Self::And(vec![
+            Self::keyword(Keyword::Kind(Kind::Conversation)),
+            Self::filter(filter),
+        ])
+    }
+
     fn filter(filter: &Filter) -> Self {
         let keyword = match filter {
             Filter::All => return Self::And(Vec::new()),
@@ -233,6 +240,7 @@ impl Plan {
             SortKey::Updated => (Some(Column::Updated), Vec::new()),
             SortKey::Closed => (Some(Column::Closed), Vec::new()),
             SortKey::Priority => (Some(Column::Priority), Vec::new()),
+            SortKey::SlaDue => (Some(Column::SlaDue), Vec::new()),
             SortKey::Relevance => (None, boosts(query)),
         };
         let direction = query.sort.direction;

@@ -9,6 +9,9 @@ use crate::text::TextQuery;
 /// The maximum size of a page. Larger limits are reduced to it.
 pub const LIMIT_MAX: usize = 1000;
 
+/// The value of [`SortKey::SlaDue`] for a conversation without a deadline, in the year 2248.
+pub const NO_DEADLINE_MS: Millis = (1 << 43) - 1;
+
 /// A query for conversations.
 pub type ConversationQuery = Query;
 
@@ -140,6 +143,8 @@ pub enum SortKey {
     Closed,
     /// The conversation's priority.
     Priority,
+    /// The nearest SLA deadline, or [`NO_DEADLINE_MS`].
+    SlaDue,
     /// How well the text matches. Words in the title, words in the typed order and exact word forms rank higher. The
     /// rank does not depend on other documents, so cursors stay valid while the index changes.
     Relevance,

@@ -8,10 +8,11 @@ use routing::keys::RuleNumber;
 use sha2::{Digest, Sha256};
 
 use crate::document::{ContactDocument, ConversationDocument};
+use crate::query::NO_DEADLINE_MS;
 use crate::text::{joined_codes, joined_tokens, may_have_codes, tokenize};
 
-/// The version of the records, the tokenizer and the engines' schemas. An index of another version is rebuilt.
-pub(crate) const VERSION: u32 = 4;
+/// The version of the records, their facts, the tokenizer and the engines' schemas. An index of another version is rebuilt.
+pub(crate) const VERSION: u32 = 5;
 
 /// The largest number in a column. OpenSearch's integers are signed.
 pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;
@@ -33,10 +34,11 @@ pub(crate) enum Column {
     Updated,
     Closed,
     Priority,
+    SlaDue,
 }
 
 impl Column {
-    pub(crate) const ALL: [Self; 4] = [Self::Started, Self::Updated, Self::Closed, Self::Priority];
+    pub(crate) const ALL: [Self; 5] = [Self::Started, Self::Updated, Self::Closed, Self::Priority, Self::SlaDue];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -44,6 +46,7 @@ impl Column {
             Self::Updated => "updated",
             Self::Closed => "closed",
             Self::Priority => "priority",
+            Self::SlaDue => "sla_due",
         }
     }
 }
@@ -125,13 +128,14 @@ pub(crate) struct Record {
     /// All keywords, including `key`.
     pub(crate) keywords: Vec<String>,
     /// The values of [`Column::ALL`].
-    pub(crate) numbers: [u64; 4],
+    pub(crate) numbers: [u64; 5],
     /// The title's items, each as tokens separated by spaces.
     pub(crate) title: Vec<String>,
     /// The items of the title and the text, each as tokens separated by spaces.
     pub(crate) text: Vec<String>,
     /// The ID that a search for contacts returns.
     pub(crate) customer: Option<CustomerId>,
+    pub(crate) facts: Vec<u8>,
 }
 
 impl Record {
@@ -163,15 +167,19 @@ impl Record {
             document.updated_at_ms,
             document.closed_at_ms.unwrap_or(0),
             u64::from(document.priority),
+            document.sla_due_ms.unwrap_or(NO_DEADLINE_MS),
         ];
-        Self::new(
-            Kind::Conversation,
-            document.id.0,
-            keywords,
-            numbers,
-            &document.title,
-            &document.text,
-        )
+        Self {
+            facts: document.facts.clone(),
+            ..Self::new(
+                Kind::Conversation,
+                document.id.0,
+                keywords,
+                numbers,
+                &document.title,
+                &document.text,
+            )
+        }
     }
 
     pub(crate) fn contact(document: &ContactDocument) -> Self {
@@ -183,7 +191,7 @@ impl Record {
         keywords.extend(document.queues.iter().copied().map(Keyword::Queue));
         keywords.extend(document.involved.iter().copied().map(Keyword::Involved));
         keywords.extend(document.fields.iter().map(|(name, value)| Keyword::Field(name, value)));
-        let numbers = [0, document.updated_at_ms, 0, 0];
+        let numbers = [0, document.updated_at_ms, 0, 0, 0];
         Self {
             customer: Some(document.customer.clone()),
             ..Self::new(
@@ -201,7 +209,7 @@ impl Record {
         kind: Kind,
         id: u128,
         mut keywords: Vec<Keyword<'_>>,
-        numbers: [u64; 4],
+        numbers: [u64; 5],
         title: &[String],
         text: &[String],
     ) -> Self {
@@ -215,6 +223,7 @@ impl Record {
             text: title.iter().cloned().chain(tokenize_items(text)).collect(),
             title,
             customer: None,
+            facts: Vec::new(),
         }
     }
 }

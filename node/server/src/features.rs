@@ -11,6 +11,7 @@ use engine::Feature;
 use files::FilesFeature;
 use identity::IdentityFeature;
 use identity::accounts::AccountsFeature;
+use reports::ReportsFeature;
 use runtime::config::NodeConfig;
 use streams::StreamsFeature;
 use voice::VoiceFeature;
@@ -28,6 +29,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(IdentityFeature::default()),
         Arc::new(AccountsFeature::new(&config.mail)?),
         Arc::new(EngagementFeature),
+        Arc::new(ReportsFeature),
         Arc::new(AnalyticsFeature::new(&config.analytics).context("analytics.url")?),
     ])
 }

@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore_with, state_of, verify};
 use ::cluster::error::StartError;
@@ -30,11 +31,12 @@ use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, counted, print_line};
 use engine::metadata::read_state;
-use engine::metadata::{METADATA_SHARD, TenantRecord};
+use engine::metadata::{BackupRun, METADATA_SHARD, TenantRecord};
 use engine::store::tenant_filter::{AllTenants, TenantFilter};
 use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 const SECRET_MIN_BYTES: usize = 32;
 /// The largest existing backup file that `kaiwa backup create` verifies in full before writing a new backup. To avoid
 /// long downloads, it checks only the header of larger files, except for the metadata shard.
@@ -197,7 +199,7 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
                 Admin::new(&AdminArgs { admin, key })
             });
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
-            block_on(create(&location, full, &key, &admins))?
+            block_on(create_and_record(&location, full, &key, &admins))?
         }
         BackupCommand::Prune { location, key, damaged } => block_on(prune(&location, &key, damaged))?,
         BackupCommand::Verify { location, key, damaged } => block_on(verify_all(&location, &key, damaged))?,
@@ -492,6 +494,25 @@ async fn check_location(
         }
     }
     Ok(clusters)
+}
+
+/// Creates a backup, and adds the outcome to the cluster's backup history.
+async fn create_and_record(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
+    let (started, encrypted) = (Instant::now(), key.get()?.is_some());
+    let result = create(location, full, key, admins).await;
+    let run = serde_json::json!(BackupRun {
+        location: location.to_owned(),
+        encrypted,
+        duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        error: result.as_ref().err().map(|error| format!("{error:#}")),
+    });
+    for admin in admins {
+        let request = admin.call(Method::POST, "/v1/admin/cluster/backups", Some(&run));
+        if matches!(tokio::time::timeout(RECORD_TIMEOUT, request).await, Ok(Ok(_))) {
+            return result;
+        }
+    }
+    result.inspect(|()| warn("the backup is complete, but could not be added to the cluster's backup history"))
 }
 
 async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {

@@ -92,12 +92,12 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
         }
     }
     let link = match setup_link(&admin).await? {
-        Some(link) => format!("Create your account  {link}"),
-        None => format!("Sign in              {}/sign-in", config.auth.public_url),
+        Some(link) => format!("Set up your workspace  {link}"),
+        None => format!("Sign in  {}/sign-in", config.auth.public_url),
     };
     print_line(&format!(
-        "kaiwa is running as a single node, configured by {}\n\n  {link}\n  \
-         Setup wizard         {url}/admin?page=guide (asks for the admin key in that file)\n\n\
+        "kaiwa is running as a single node, configured by {}\n\n  {link}\n\n\
+         For operators, {url}/system shows the node's status. It asks for the admin key in that file.\n\
          Press Ctrl-C to stop. Run the same command to restart with the same data.",
         file.display(),
     ));

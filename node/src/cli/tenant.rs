@@ -528,7 +528,7 @@ fn names_queue(file: &TenantFile, name: &str) -> bool {
 /// `body`.
 ///
 /// Routing rules are ordered and cannot be merged. The rules and the fallback are therefore either all preserved or all
-/// replaced.
+/// replaced. The same goes for SLA policies.
 fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
     for part in ["skills", "queues", "calendars"] {
         for (key, value) in in_force[part].as_object().into_iter().flatten() {
@@ -542,6 +542,7 @@ fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
         ("routing", file.places.line("routing").is_none()),
         ("rules", !rules),
         ("fallback", !rules),
+        ("slas", file.slas.is_empty() && in_force["slas"].is_array()),
     ];
     for (part, _) in unspoken.iter().filter(|(_, unspoken)| *unspoken) {
         body[*part] = in_force[*part].clone();

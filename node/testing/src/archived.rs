@@ -141,8 +141,7 @@ impl TestNode {
         for (id, block) in blocks {
             writer.push(id.0, block);
         }
-        let keys = self.node.state.read().tenant(OWN_TENANT).unwrap().keys().clone();
-        let summary = SegmentSummary::encode(&keys, blocks.iter().map(|(id, block)| (*id, block)));
+        let summary = SegmentSummary::encode(blocks.iter().map(|(_, block)| block));
         let content = writer.finish(&summary);
         let (first, last) = (blocks[0].0, blocks[blocks.len() - 1].0);
         let (rule, day) = partition_of(first);

@@ -7,7 +7,6 @@ use cluster::serde_types::{TypeVisitor, visit_types};
 use engine::metadata::ClusterMetadata;
 use engine::metadata::MetadataReply;
 use engine::rpc;
-use engine::store::feedback::FeedbackScore;
 use engine::store::report_rows::PackedRow;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
@@ -91,7 +90,6 @@ fn add_row_values(all: &mut Description) {
     all.visit::<tables::ContactVisibility>();
     all.visit::<routing::repeats::Mark>();
     all.visit::<Feedback>();
-    all.visit::<FeedbackScore>();
     all.visit::<PackedRow>();
     all.visit::<Metrics>();
     all.visit::<FileHead>();

@@ -204,12 +204,13 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
         deserialize_i16 visit_i16 "i16" 1;
         deserialize_i32 visit_i32 "i32" 1;
         deserialize_i64 visit_i64 "i64" 1;
+        deserialize_f64 visit_f64 "f64" 1.0;
         deserialize_i128 visit_i128 "i128" 1;
         deserialize_bytes visit_bytes "bytes" b"x";
         deserialize_byte_buf visit_bytes "bytes" b"x";
     }
 
-    serde::forward_to_deserialize_any! { f32 f64 char unit identifier ignored_any }
+    serde::forward_to_deserialize_any! { f32 char unit identifier ignored_any }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
         panic!("the sampler does not support the type of {}", self.name)

@@ -111,6 +111,11 @@ impl<'a> Template<'a> {
         Ok(Self { source, variables })
     }
 
+    /// Returns the names of the variables that the template uses, sorted.
+    pub fn variables(&self) -> &[String] {
+        &self.variables
+    }
+
     /// Returns whether the template refers to the variable `name`.
     pub fn uses(&self, name: &str) -> bool {
         self.variables.contains(&variable_name(name))
@@ -253,6 +258,10 @@ impl<'a> TokenAllowList<'a> {
                 self.allows_commas.pop();
             }
             Token::Comma if self.allows_commas.last() == Some(&true) => {}
+            Token::Dot => {
+                let detail = "`.` is not supported: write an underscore instead, as in `first_name`";
+                return Err(TemplateError::Invalid(detail.to_owned()));
+            }
             Token::BracketOpen | Token::Comma => {
                 let detail = format!("{token} is not supported here: a list may only follow `in`, as in `a in [1, 2]`");
                 return Err(TemplateError::Invalid(detail));

@@ -1,27 +1,30 @@
 import { createRoute, createRouter, parseSearchWith, redirect, stringifySearchWith } from "@tanstack/react-router";
 import { contactRoutes } from "@/contacts/routes";
 import { getSession } from "@/data";
+import { withCatalogs } from "@/i18n";
 import { inboxRoutes } from "@/inbox/routes";
+import { liveRoutes } from "@/live/routes";
+import { reportsRoute } from "@/reports/routes";
 import { searchRoutes } from "@/search/routes";
 import { settingsRoutes } from "@/settings/routes";
 import { homePath, isAppPath } from "@/shell/destinations";
 import { lazyPage } from "@/shell/lazyPage";
 import { appRoute, rootRoute } from "@/shell/routes";
 import { ErrorPage, LoadingPage, NotFoundPage } from "@/shell/StatusPages";
+import { systemRoute } from "@/system/routes";
 
 const homeRoute = createRoute({
   getParentRoute: () => appRoute,
   path: "/",
   beforeLoad: () => {
-    const href = homePath(getSession().permissions);
-    throw redirect({ href: isAppPath(href) ? href : "/account", replace: true });
+    throw redirect({ href: homePath(getSession().permissions), replace: true });
   },
 });
 
 const accountRoute = createRoute({
   getParentRoute: () => appRoute,
   path: "/account",
-  component: lazyPage(() => import("@/account/AccountPage"), "AccountPage"),
+  component: lazyPage(() => withCatalogs(import("@/account/AccountPage"), "account", "auth"), "AccountPage"),
 });
 
 const notFoundRoute = createRoute({ getParentRoute: () => appRoute, path: "$", component: NotFoundPage });
@@ -29,7 +32,7 @@ const notFoundRoute = createRoute({ getParentRoute: () => appRoute, path: "$", c
 const signInRoute = createRoute({
   getParentRoute: () => rootRoute,
   path: "/sign-in",
-  component: lazyPage(() => import("@/auth/SignInPage"), "SignInPage"),
+  component: lazyPage(() => withCatalogs(import("@/auth/SignInPage"), "auth"), "SignInPage"),
 });
 
 const galleryRoute = createRoute({
@@ -42,12 +45,15 @@ export const router = createRouter({
   routeTree: rootRoute.addChildren([
     signInRoute,
     galleryRoute,
+    systemRoute,
     appRoute.addChildren([
       homeRoute,
       ...inboxRoutes,
       ...searchRoutes,
       ...contactRoutes,
-      settingsRoutes,
+      ...liveRoutes,
+      reportsRoute,
+      ...settingsRoutes,
       accountRoute,
       notFoundRoute,
     ]),

@@ -5,7 +5,7 @@ export const $ = (id) => document.getElementById(id);
 const TOKEN_KEY = `kaiwa:${location.pathname}:token`;
 
 /** Returns the token from the URL's fragment or from before a reload, or `null`. */
-export function givenToken() {
+function givenToken() {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (token) {
     // In the address bar, the token could be seen or copied along with the URL.
@@ -15,9 +15,7 @@ export function givenToken() {
   return sessionStorage.getItem(TOKEN_KEY);
 }
 
-export const forgetToken = () => sessionStorage.removeItem(TOKEN_KEY);
-
-/** Calls `begin({ token })` with the given token, or asks for one. For the customer's chat and the operator's console. */
+/** Calls `begin({ token })` with the given token, or asks for one. */
 export function credentials(begin) {
   const token = givenToken();
   return token ? begin({ token }) : ask("", begin);
@@ -25,7 +23,7 @@ export function credentials(begin) {
 
 /** Shows the form that asks for a token. */
 export function ask(why, begin) {
-  forgetToken();
+  sessionStorage.removeItem(TOKEN_KEY);
   $("page").hidden = true;
   $("login").hidden = false;
   $("login-error").textContent = why;

@@ -3,8 +3,8 @@
 import { readFileSync } from "node:fs";
 import { checkScreen, expect, REPOSITORY, type Schemas, test } from "./support";
 import { CustomerChat, checkPage, expectText, shopPage } from "./support/chat";
-import { ConsolePage } from "./support/console";
 import { agentInbox } from "./support/inbox";
+import { controls, save } from "./support/settings";
 
 const QUESTION = "Google Playで課金した分の返金はいつですか";
 const SUGGESTION = "5営業日以内に返金いたします。";
@@ -36,6 +36,7 @@ test.use({
       { name = "robo", queues = ["front"], attributes = { bot = true } },
       { name = "Mia Berg", queues = ["people"] },
       { name = "Sue Okafor", role = "supervisor" },
+      { name = "Ada Novak", role = "administrator" },
     ]
     rule = [{ name = "labels", when = "trusted.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
     fallback = { queues = ["unstaffed"] }
@@ -47,12 +48,11 @@ test.use({
 });
 
 test("a question goes through an article, a flow, a handoff and a summary", async ({
-  cluster,
   workspace,
   mia,
   sue,
   page,
-  newPage,
+  ada,
   open,
   serve,
 }) => {
@@ -89,40 +89,40 @@ test("a question goes through an article, a flow, a handoff and a summary", asyn
     await chat.shows("メールアドレスを教えてください");
   });
 
-  const author = new ConsolePage(await newPage());
-  const visit = (query: string) =>
-    author.page.goto(`${cluster.running.adminUrl}/admin?tenant=${workspace.id}&${query}#token=${cluster.adminKey}`);
+  const author = await open(ada, "/settings/articles", { account: true });
+  const { button, link, field, group, option } = controls(author);
+  const card = (name: string) => author.getByRole("region", { name });
 
   await test.step("an author reviews the feedback, and writes and translates an article", async () => {
-    await visit("page=article");
-    await author.shows(QUESTION, "#unanswered");
-    await visit("page=article&id=refunds");
-    await author.shows("1", "[data-metric=did_not_help]");
-    await visit("page=article&id=");
-    await author.field("name").fill("parking");
-    await author.field("/title/0/value").fill("Parking");
-    await author.field("/text/0/value").fill("Parking is free.");
-    await author.click("main button", "Translate");
-    await expect(author.field("/text/1/value")).toHaveValue("駐車場は無料です。");
-    await author.save();
-    await expect(author.field("name")).not.toBeEditable();
-    await author.page.locator("#question").fill("駐車できますか");
-    await author.page.keyboard.press("Enter");
-    await author.shows("駐車場", "#found");
-    await checkPage(author.page, "bots-author");
+    await expect(card("Content gaps")).toContainText(QUESTION);
+    await author.locator('a[href$="name=refunds"]').click();
+    await expect(card("Feedback")).toContainText("Not helpful1");
+    await link("Back").click();
+    await link("New article").click();
+    await field("Title").fill("Parking");
+    await field("Text").fill("Parking is free.");
+    await button("Translate into…").click();
+    await option("Japanese").click();
+    await expect(field("Text (Japanese)")).toHaveValue("駐車場は無料です。");
+    await save(author);
+    await card("Test search").getByRole("searchbox").fill("駐車できますか");
+    await author.keyboard.press("Enter");
+    await expect(link("駐車場")).toBeVisible();
+    await checkScreen(author, "bots-author");
   });
 
   await test.step("the author tests an edited flow before saving it", async () => {
-    await visit("page=flow&id=answers");
-    await author.field("/steps/3/say/0/value").fill("Ciao!");
-    await author.page.locator("#trial input[type=text]").first().fill("where can I park");
-    await author.page.keyboard.press("Enter");
-    await author.shows("Parking is free.", "#trial");
-    await author.click("#trial button", "Yes");
-    await author.shows(/Ciao!.*The conversation is closed\./s, "#trial");
-    await checkPage(author.page, "bots-flow");
-    await author.save();
-    await author.shows("Versions");
+    await author.goto("/automation/flows/edit?name=answers");
+    await group("Step 4").locator("summary").click();
+    await field("Message (English)").fill("Ciao!");
+    await field("Write as a customer").fill("where can I park");
+    await author.keyboard.press("Enter");
+    await expect(card("Test chat")).toContainText("Parking is free.");
+    await button("Yes").click();
+    await expect(card("Test chat")).toContainText(/Ciao!.*Conversation ended/s);
+    await checkScreen(author, "bots-flow");
+    await save(author);
+    await author.close();
   });
 
   await test.step("the flow continues after the leader is killed, and anger raises the priority", async () => {

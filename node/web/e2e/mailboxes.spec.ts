@@ -1,8 +1,8 @@
 import { createTransport } from "nodemailer";
 import { test as base, checkScreen, expect, freePort, type Page, type Schemas, waitFor } from "./support";
-import { ConsolePage } from "./support/console";
 import { conversationPane } from "./support/conversation";
 import { Mailbox } from "./support/mailbox";
+import { deleteItem, save } from "./support/settings";
 
 const PASSWORD = "Hunter2-real-password";
 const TENANT = `
@@ -65,6 +65,7 @@ test("task 40, B4, B10: connect a mailbox and answer its first email", async ({
   const address = `support@${workspace.domain}`;
   const page = await open(ada, "/account", { account: true, permissions: ["clipboard-read", "clipboard-write"] });
   await follow(page, "Settings");
+  await follow(page, "Email");
   await enterAddress(page, address);
   await expect(page.getByRole("radio", { name: "Another provider" })).toBeChecked();
   await checkScreen(page, "mailbox-provider");
@@ -95,10 +96,9 @@ test("task 40, B4, B10: connect a mailbox and answer its first email", async ({
   await follow(page, "Done");
   await field(page, "Signature").fill("{{ agent_first_name }} from the tea room");
   await expect(page.getByRole("figure")).toContainText("Ada from the tea room");
-  await press(page, "Save");
-  await expect(page.getByText("Saved", { exact: true })).toBeVisible();
+  await save(page);
   await follow(page, "Back");
-  await expect(page.getByRole("link", { name: address })).toContainText("Working");
+  await expect(page.getByRole("row", { name: address })).toContainText("Working");
   await checkScreen(page, "mailboxes");
   expect(JSON.stringify(await workspace.admin.get("/mailboxes"))).not.toContain(PASSWORD);
 
@@ -170,13 +170,10 @@ test("a failing mailbox says why, and can be repaired and deleted", async ({ wor
   await mia.update(email.id, { assignee: await mia.id() });
   await mia.send(email.id, "A new lid ships today.");
 
-  const admin = await open(ada, "/admin?page=channel&id=support", { account: true });
-  await expect(admin.locator('select[name="/email/password"]')).toBeAttached();
-  const [page] = await Promise.all([
-    admin.context().waitForEvent("page"),
-    admin.getByRole("link", { name: "Settings > Email" }).click(),
-  ]);
-  await page.getByRole("link", { name: "Not sending" }).click();
+  const page = await open(ada, "/settings/channels/edit?name=support", { account: true });
+  await expect(field(page, "Password")).toHaveAttribute("placeholder", /Saved as/);
+  await follow(page, "Email");
+  await page.getByRole("row", { name: "Not sending" }).getByRole("link").click();
   await expect(page.getByRole("alert")).toContainText("refused the credentials");
   await checkScreen(page, "mailbox-failing");
   await press(page, "Edit connection");
@@ -187,16 +184,14 @@ test("a failing mailbox says why, and can be repaired and deleted", async ({ wor
 
   await workspace.load('[[agent]]\nname = "Mia Berg"\nqueues = []');
   await expect(page.getByText("No agent handles email")).toBeVisible();
-  await press(page, "Delete");
-  await page.getByRole("alertdialog").getByRole("button", { name: "Delete" }).click();
+  await deleteItem(page);
   await expect(page.getByText("No mailboxes yet")).toBeVisible();
 });
 
 test.describe("a workspace without a queue", () => {
-  // As after `kaiwa start`, it is the cluster's only workspace.
-  test.use({ nodes: 1, tenantFile: '[[agent]]\nname = "Ada Novak"\nrole = "owner"' });
+  test.use({ tenantFile: '[[agent]]\nname = "Ada Novak"\nrole = "owner"' });
 
-  test("gets one from the wizard, which the setup guide reuses", async ({ workspace, cluster, ada, server, open }) => {
+  test("gets one from the wizard, which invited people join", async ({ workspace, ada, server, open }) => {
     const page = await open(ada, "/settings/email", { account: true });
     await enterAddress(page, `support@${workspace.domain}`);
     await chooseProvider(page, "Your own mail server (LMTP)");
@@ -210,14 +205,10 @@ test.describe("a workspace without a queue", () => {
     expect(await workspace.admin.get("/rules")).toMatchObject({ fallback: { queues: [id] } });
     await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
 
-    const guide = new ConsolePage(page);
-    await page.goto(`${cluster.running.adminUrl}/admin?page=guide#token=${cluster.adminKey}`);
-    await guide.field("company").fill("Mugs");
-    await guide.field("agents").fill("Ada Novak");
-    await guide.press("Set it up");
-    await guide.shows("data-widget");
-    expect(await cluster.admin.get("/tenants")).toMatchObject({ tenants: [{ id: workspace.id }] });
-    expect(await workspace.admin.get("/queues")).toMatchObject({ queues: [{ id }] });
+    await page.goto("/settings/people/invite");
+    await field(page, "Email addresses").fill("mia@staff.test");
+    await press(page, "Invite 1 person");
+    await press(page, "Done");
     expect(await workspace.admin.get("/mailboxes/support")).toMatchObject({ warnings: [] });
   });
 

@@ -65,9 +65,8 @@ test("navigation follows permissions, and works by keyboard and on a phone", asy
 
   const email = await workspace.email({ subject: "Broken teapot", text: "It arrived in pieces." });
   const phone = await open(sue, "/inbox/all", { viewport: PHONE });
-  const opened = phone.context().waitForEvent("page");
   await phone.getByRole("link", { name: "Live", exact: true }).click();
-  await expect((await opened).getByRole("heading", { level: 1 })).toHaveText("Wallboard");
+  await expect(phone).toHaveURL(/\/live/);
   await phone.goto(email.path);
   await expect.poll(() => phone.getByRole("main").boundingBox()).toEqual({ x: 0, y: 0, ...PHONE });
 });

@@ -1,5 +1,5 @@
-// Writes `sdk/schema.d.ts` from the OpenAPI description of the node at `KAIWA_URL`. Without that variable, it starts a
-// temporary node from `KAIWA_BIN`, which defaults to the debug build.
+// Writes `sdk/schema.d.ts` from the OpenAPI descriptions of the node at `KAIWA_URL` and `KAIWA_ADMIN_URL`. Unless both
+// are set, it starts a temporary node from `KAIWA_BIN`, which defaults to the debug build.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -16,6 +16,15 @@ async function download(origin) {
   return response.json();
 }
 
+/** Merges the descriptions of a node's public and admin listeners. Each lists only its own routes. */
+async function downloadBoth(...origins) {
+  const [description, admin] = await Promise.all(origins.map(download));
+  for (const [path, operations] of Object.entries(admin.paths))
+    description.paths[path] = { ...operations, ...description.paths[path] };
+  Object.assign(description.components.schemas, admin.components.schemas);
+  return description;
+}
+
 async function freeAddresses(length) {
   const servers = Array.from({ length }, () => createServer().listen(0, "127.0.0.1"));
   await Promise.all(servers.map((server) => once(server, "listening")));
@@ -26,7 +35,7 @@ async function freeAddresses(length) {
 
 async function downloadFromTemporaryNode() {
   const binary = process.env.KAIWA_BIN ?? join(import.meta.dirname, "../../../target/debug/kaiwa");
-  if (!existsSync(binary)) throw new Error(`${binary} does not exist: run \`cargo build\`, or set KAIWA_URL`);
+  if (!existsSync(binary)) throw new Error(`${binary} does not exist: run \`cargo build\`, or set KAIWA_BIN`);
   const [api, admin, cluster] = await freeAddresses(3);
   const data = mkdtempSync(join(tmpdir(), "kaiwa-openapi-"));
   const node = spawn(binary, ["start", "--data", data], {
@@ -37,7 +46,7 @@ async function downloadFromTemporaryNode() {
   const exited = once(node, "exit");
   try {
     for await (const line of createInterface(node.stdout)) {
-      if (line.startsWith("kaiwa is running")) return await download(`http://${api}`);
+      if (line.startsWith("kaiwa is running")) return await downloadBoth(`http://${api}`, `http://${admin}`);
     }
     throw new Error(`${binary} did not start`);
   } finally {
@@ -47,7 +56,8 @@ async function downloadFromTemporaryNode() {
   }
 }
 
-const description = await (process.env.KAIWA_URL ? download(process.env.KAIWA_URL) : downloadFromTemporaryNode());
+const origins = [process.env.KAIWA_URL, process.env.KAIWA_ADMIN_URL];
+const description = await (origins.every(Boolean) ? downloadBoth(...origins) : downloadFromTemporaryNode());
 // A request may omit a field that has a default.
 const types = astToString(await openapi(description, { defaultNonNullable: false, emptyObjectsUnknown: true }));
 const file = new URL("../sdk/schema.d.ts", import.meta.url);

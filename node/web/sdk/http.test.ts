@@ -34,12 +34,14 @@ test("repeats a write on another node with the same key and body", async () => {
   expect(summary).toEqual(["a,1,2", "b,1,2", "b,1,2", "b,2,2"]);
 });
 
-test.each(["/v1/me/recovery-codes", "/v1/conversations/c/integration/notes", "/v1/conversations/c/files"])(
-  "does not repeat %s",
-  async (path) => {
-    await expect(setup([DOWN, ok()]).http.fetch(path, POST)).rejects.toMatchObject({ code: "network" });
-  },
-);
+test.each([
+  "/v1/me/recovery-codes",
+  "/v1/conversations/c/integration/notes",
+  "/v1/conversations/c/files",
+  "/v1/admin/tenants/t/report-schedules/weekly/send",
+])("does not repeat %s", async (path) => {
+  await expect(setup([DOWN, ok()]).http.fetch(path, POST)).rejects.toMatchObject({ code: "network" });
+});
 
 test("gives up when all nodes stay down", async () => {
   vi.useFakeTimers();

@@ -15,7 +15,8 @@ const BUSY_ERRORS = ["outcome_unknown", "overloaded", "rate_limited"];
 /** The routes that may set a cookie or depend on the page's origin. They ignore idempotency keys. */
 const CREDENTIAL_ROUTES = /^\/v1\/(login|invitations|password-reset|me\/(passkeys|password|recovery-codes|totp|sso))/;
 /** Other routes that ignore idempotency keys and would have their effect twice. */
-const UNREPEATABLE_ROUTES = /\/(files|integration\/notes|api-keys.*)$|^\/v1\/admin\/.*\/(invitations|password-reset)$/;
+const UNREPEATABLE_ROUTES =
+  /\/(files|integration\/notes|api-keys.*)$|^\/v1\/admin\/.*\/(invitations|password-reset|report-schedules\/[^/]+\/send)$/;
 
 /** A REST client that authenticates, fails over between nodes, and repeats writes under one idempotency key. */
 export class HttpClient {

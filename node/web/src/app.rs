@@ -16,17 +16,22 @@ use crate::policy::{NodeUrls, content_security_policy};
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 9] = [
+const SECTIONS: [&str; 12] = [
     "account",
+    "automation",
     "companies",
     "contacts",
     "conversations",
     "gallery",
     "inbox",
+    "live",
+    "reports",
     "search",
     "settings",
     "sign-in",
 ];
+/// The operator's section. Only the admin listener serves it, so that nobody enters the admin key on the public port.
+const SYSTEM: &str = "system";
 const DOCUMENT: &str = "index.html";
 /// The directory of the files whose names contain a hash of their content.
 const HASHED: &str = "assets/";
@@ -42,12 +47,23 @@ static FILES: LazyLock<HashMap<String, Asset>> = LazyLock::new(|| {
         .collect()
 });
 
-pub(crate) fn routes() -> Router<NodeUrls> {
-    let mut router = Router::new()
+pub(crate) fn public_routes() -> Router<NodeUrls> {
+    routes(&SECTIONS)
         .route("/", get(document))
         .route("/workspace", get(async || Redirect::temporary("/inbox/mine")))
-        .route("/assets/{file}", get(file));
-    for section in SECTIONS {
+        .route("/console", get(async || Redirect::temporary("/live")))
+        .route("/admin", get(async || Redirect::temporary("/settings")))
+}
+
+pub(crate) fn admin_routes() -> Router<NodeUrls> {
+    routes(&[SYSTEM])
+        .route("/", get(async || Redirect::temporary("/system")))
+        .route("/admin", get(async || Redirect::temporary("/system")))
+}
+
+fn routes(sections: &[&str]) -> Router<NodeUrls> {
+    let mut router = Router::new().route("/assets/{file}", get(file));
+    for section in sections {
         for rest in ["", "/", "/{*rest}"] {
             router = router.route(&format!("/{section}{rest}"), get(document));
         }
@@ -121,6 +137,25 @@ mod tests {
             nonces.push(nonce);
         }
         assert_ne!(nonces[0], nonces[1]);
+    }
+
+    #[tokio::test]
+    async fn each_listener_serves_only_its_own_sections() {
+        for (path, public, admin) in [
+            ("/system", 404, 200),
+            ("/system/workspaces", 404, 200),
+            ("/settings/queues/new", 200, 404),
+            ("/sign-in", 200, 404),
+            ("/widget.js", 200, 404),
+            ("/theme.js", 200, 200),
+            ("/console", 307, 404),
+            ("/admin", 307, 307),
+        ] {
+            let request = Request::get(path).body(Body::empty()).unwrap();
+            let response = crate::admin_router().oneshot(request).await.unwrap();
+            assert_eq!(response.status(), admin, "{path} on the admin listener");
+            assert_eq!(fetch(path).await.status(), public, "{path} on the public listener");
+        }
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Serves kaiwa's web application, consoles and chat widget from files that are embedded in the binary.
+//! Serves kaiwa's web application and chat widget from files that are embedded in the binary.
 //!
 //! Responses have a strict Content Security Policy and an `ETag`, and are compressed with gzip on request. The crate
 //! serves only static files. It has no authentication, API routes or server-side rendering. See its `README.md` for the
@@ -22,19 +22,19 @@ mod email_frame;
 mod pages;
 mod policy;
 
-/// Returns a router that serves the web application, the consoles and the widget on the public listener.
+/// Returns a router that serves the web application and the widget on the public listener.
 ///
 /// `nodes` returns the current URLs of the cluster's nodes, which the Content Security Policy allows the pages to
 /// connect to.
 pub fn router(nodes: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Router {
-    app::routes()
+    app::public_routes()
         .merge(email_frame::routes())
-        .merge(pages::public_routes())
+        .merge(pages::routes())
         .with_state(Arc::new(nodes))
 }
 
-/// Returns a router that serves the operator's console at `/admin` on the admin listener. The page may connect only to
+/// Returns a router that serves the operator's pages at `/system` on the admin listener. They may connect only to
 /// that listener.
 pub fn admin_router() -> Router {
-    pages::admin_routes().with_state(Arc::new(Vec::new))
+    app::admin_routes().with_state(Arc::new(Vec::new))
 }

@@ -1,23 +1,15 @@
-//! Serves the files in `assets/`, which need no build step: the chat widget, the supervisor dashboard and the admin
-//! console.
+//! Serves the files in `assets/`, which need no build step: the chat widget and the customer's other pages.
 
 use std::sync::LazyLock;
 
 use axum::Router;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::response::Redirect;
 use axum::routing::get;
 use rust_embed::RustEmbed;
 
 use crate::asset::Asset;
 use crate::policy::{NodeUrls, content_security_policy};
-
-/// The URL path of the admin console. On the public port it uses the session of a workspace's administrator.
-const ADMIN: &str = "/admin";
-/// The variant of the admin console that asks for the operator's key. Only the admin port serves it, so that nobody
-/// enters that key on the public port.
-const OPERATOR_PAGE: &str = "operator.html";
 
 #[derive(RustEmbed)]
 #[folder = "assets"]
@@ -37,31 +29,20 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         let asset = Asset::embedded(&file, Embedded::get(&file)?)?;
         Some(Route { path, file, asset })
     };
-    let console = (ADMIN.to_owned(), "console.html".to_owned());
-    files.chain([console]).filter_map(route).collect()
+    files.filter_map(route).collect()
 });
 
 fn url_path(file: &str) -> String {
     match (file, file.strip_suffix(".html")) {
-        (OPERATOR_PAGE, _) => ADMIN.to_owned(),
         ("loader.js", _) => "/widget.js".to_owned(),
         (_, Some(page)) => format!("/{page}"),
         (_, None) => format!("/web/{file}"),
     }
 }
 
-pub(crate) fn public_routes() -> Router<NodeUrls> {
-    routes(|route| route.file != OPERATOR_PAGE)
-}
-
-pub(crate) fn admin_routes() -> Router<NodeUrls> {
-    routes(|route| route.file == OPERATOR_PAGE || route.path.starts_with("/web/"))
-        .route("/", get(async || Redirect::to(ADMIN)))
-}
-
-fn routes(is_served: fn(&Route) -> bool) -> Router<NodeUrls> {
+pub(crate) fn routes() -> Router<NodeUrls> {
     let mut router = Router::new();
-    for route in ROUTES.iter().filter(|route| is_served(route)) {
+    for route in ROUTES.iter() {
         let handler = move |State(nodes): State<NodeUrls>, request: HeaderMap| async move {
             let edited = Asset::from_directory("KAIWA_PAGES_DIR", &route.file);
             let asset = edited.as_ref().unwrap_or(&route.asset);
@@ -102,29 +83,15 @@ mod tests {
             assert_eq!(route(&url_path(&file)).file, file);
         }
         for (path, file, media_type) in [
-            ("/console", "console.html", HTML),
+            ("/chat", "chat.html", HTML),
             ("/widget.js", "loader.js", SCRIPT),
             ("/web/widget.js", "widget.js", SCRIPT),
-            ("/web/office/office.css", "office/office.css", CSS),
+            ("/web/widget.css", "widget.css", CSS),
         ] {
             assert_eq!(
                 (route(path).file.as_str(), route(path).asset.media_type),
                 (file, media_type)
             );
-        }
-    }
-
-    #[test]
-    fn only_the_operators_console_asks_for_a_key() {
-        let consoles = ROUTES.iter().filter(|route| route.path == ADMIN);
-        assert_eq!(
-            Vec::from_iter(consoles.map(|route| route.file.as_str())),
-            [OPERATOR_PAGE, "console.html"]
-        );
-        for route in ROUTES.iter().filter(|route| route.asset.media_type == HTML) {
-            let has_form = String::from_utf8_lossy(&route.asset.content).contains("login-token");
-            let may_have_form = [OPERATOR_PAGE, "chat.html"].contains(&route.file.as_str());
-            assert_eq!(has_form, may_have_form, "{}", route.file);
         }
     }
 
@@ -154,19 +121,6 @@ mod tests {
                     text[at..].starts_with("<script type=\"module\" src=\"/web/"),
                     "{path} has a script that is not a module under /web/"
                 );
-            }
-        }
-    }
-
-    #[test]
-    fn strings_have_japanese_translations() {
-        let words = text_of("/web/office/words.js");
-        for (path, text) in texts().filter(|(path, _)| path.starts_with("/web/office/")) {
-            let calls = text
-                .match_indices("t(\"")
-                .filter(|(at, _)| !text[..*at].ends_with(char::is_alphanumeric));
-            for english in calls.filter_map(|(at, _)| text[at..].split('"').nth(1)) {
-                assert!(words.contains(&format!("\"{english}\": ")), "{path}: {english}");
             }
         }
     }

@@ -74,6 +74,8 @@ use crate::progress::{DeliveryLimits, DeliveryProgress, DeliveryQueue};
 /// The interval between checkpoint writes. Events that were delivered since the last write are sent again after a
 /// failover.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a loop that delays a transfer of leadership, or waits for one, checks on it.
+const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between checkpoint writes while the feed has only unwanted events. Without them, the stored position
 /// would expire and those events would count as missed.
 const IDLE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
@@ -333,7 +335,11 @@ impl DeliveryLoop<'_> {
     /// replay request.
     async fn run(&mut self) -> anyhow::Result<()> {
         let mut sending = FuturesUnordered::new();
+        let leader = Arc::clone(&self.subscription.leader);
+        // Held while the stored checkpoint lists an event as in flight, which a new leader could only mark as unknown.
+        let mut hold = None;
         loop {
+            let mut is_handing_over = false;
             let is_stopping = self.subscription.is_stopping();
             if is_stopping && sending.is_empty() {
                 return self.write_checkpoint().await;
@@ -342,8 +348,14 @@ impl DeliveryLoop<'_> {
                 self.read_feed().await?;
                 self.reload_after_erasure().await?;
                 self.deliveries.limits = self.destination.limits();
-                let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next_batch(now_ms())).collect();
+                let new_hold = leader.shards.hold_leadership(leader.shard);
+                is_handing_over = new_hold.is_none() && !self.destination.is_idempotent();
+                let due = match is_handing_over {
+                    true => Vec::new(),
+                    false => std::iter::from_fn(|| self.deliveries.next_batch(now_ms())).collect(),
+                };
                 if !due.is_empty() && !self.destination.is_idempotent() {
+                    hold = new_hold;
                     // Record these as in flight first, so that a new leader knows that they may have been sent.
                     self.deliveries.mark_in_flight(&due.concat());
                     self.write_checkpoint().await?;
@@ -352,12 +364,19 @@ impl DeliveryLoop<'_> {
                     sending.push(attempt(self.destination, events));
                 }
             }
-            if self.deliveries.changed && self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL {
+            if self.deliveries.changed
+                && ((is_handing_over && hold.is_some()) || self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL)
+            {
                 self.write_checkpoint().await?;
+            }
+            if sending.is_empty() && !self.deliveries.changed {
+                hold = None;
             }
             self.report_lag();
             self.report_undelivered();
-            let deadline = self.next_deadline().filter(|_| !is_stopping);
+            let poll = (is_handing_over || hold.is_some()).then_some(HANDOVER_POLL_INTERVAL);
+            let deadline = self.next_deadline().filter(|_| !is_stopping && !is_handing_over);
+            let deadline = deadline.into_iter().chain(poll).min();
             tokio::select! {
                 Some((numbers, outcome)) = sending.next() => self.record_outcome(&numbers, &outcome),
                 _ = self.subscription.changed(), if !is_stopping => {}

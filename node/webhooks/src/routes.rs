@@ -386,7 +386,7 @@ pub async fn deliveries(
     for item in page.items {
         let number = item.number;
         let event = feed.event(item);
-        if !wants(&types, &event.kind) {
+        if !wants(&types, &event.kind) && !engine::feed::calls_webhook(&event.data, &name) {
             continue;
         }
         let parked = progress.parked.get(&number);

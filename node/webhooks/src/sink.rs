@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
-use engine::feed::wants;
+use engine::feed::{AUTOMATION_EVENT, calls_webhook, wants};
 use policy::resources::{Resource, Secret, Webhook};
 use runtime::egress::Egress;
 use runtime::limits::{WEBHOOK_CONCURRENCY, WEBHOOK_TENANT_REQUESTS_MAX};
@@ -60,6 +60,7 @@ impl Sink for WebhookSink {
                 .requests
                 .get_or_create(tenant, || Semaphore::new(WEBHOOK_TENANT_REQUESTS_MAX)),
             types: webhook.types,
+            name: subscription.resource.name.clone(),
         };
         deliver(subscription, &pages, &endpoint).await
     }
@@ -71,12 +72,17 @@ struct WebhookDestination {
     batch_size: usize,
     requests: Arc<Semaphore>,
     types: Vec<String>,
+    name: String,
 }
 
 #[async_trait]
 impl Destination for WebhookDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
-        wants(&self.types, &event.kind)
+        let is_called = || {
+            serde_json::from_slice::<serde_json::Value>(&event.body)
+                .is_ok_and(|body| calls_webhook(&body["data"], &self.name))
+        };
+        wants(&self.types, &event.kind) || (event.kind == AUTOMATION_EVENT && is_called())
     }
 
     fn limits(&self) -> DeliveryLimits {

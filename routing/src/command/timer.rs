@@ -129,6 +129,16 @@ pub enum Timer {
         /// The conversation whose assignee is offline.
         conversation: ConversationId,
     },
+    /// Records a conversation's SLA warnings and breaches that are due. It may fire when none is.
+    Sla {
+        /// The conversation whose clocks are read.
+        conversation: ConversationId,
+    },
+    /// Applies changed SLA policies or business hours to the next batch of open conversations.
+    SlaReview {
+        /// The lowest conversation ID that has not been reviewed.
+        from: ConversationId,
+    },
 }
 
 /// A timer and its deadline.

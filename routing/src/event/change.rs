@@ -52,6 +52,8 @@ pub enum ConversationChange {
     SnoozedUntil(Option<Millis>),
     /// The reason why the conversation is in quarantine.
     Quarantine(Option<crate::quarantine::QuarantineReason>),
+    /// The tags in the accompanying [`Self::Tags`] that are new.
+    TagsAdded(BTreeSet<String>),
 }
 
 impl ConversationChange {
@@ -72,7 +74,12 @@ impl ConversationChange {
             | Self::MergedInto(_)
             | Self::SnoozedUntil(_)
             | Self::Other => false,
-            Self::Tags(_) | Self::Attributes(_) | Self::Disposition(_) | Self::Customer(_) | Self::Callback(_) => true,
+            Self::Tags(_)
+            | Self::TagsAdded(_)
+            | Self::Attributes(_)
+            | Self::Disposition(_)
+            | Self::Customer(_)
+            | Self::Callback(_) => true,
         }
     }
 
@@ -96,8 +103,10 @@ impl ConversationChange {
             changes.push(Self::CustomerPresent(after.customer_present));
         }
         let (no_tags, no_attributes) = (BTreeSet::new(), BTreeMap::new());
-        if *before.map_or(&no_tags, |before| &before.features.tags) != after.features.tags {
+        let old_tags = before.map_or(&no_tags, |before| &before.features.tags);
+        if *old_tags != after.features.tags {
             changes.push(Self::Tags(after.features.tags.clone()));
+            changes.push(Self::TagsAdded(&after.features.tags - old_tags));
         }
         if before.is_none_or(|before| before.attributes != after.attributes) {
             let old = before.map_or(&no_attributes, |before| &*before.attributes);

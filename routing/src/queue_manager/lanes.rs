@@ -1,9 +1,12 @@
 //! Finds a queue's length, its oldest conversation and any conversation's position without a full scan.
 //!
-//! Under every queue order, conversations of the same priority are served oldest first, as are expedited ones. A queue
+//! Under most queue orders, conversations of the same priority are served oldest first, as are expedited ones. A queue
 //! is therefore split into *lanes*, one per priority and one for expedited conversations, each sorted by age. The
 //! entries that precede a given conversation form a prefix of each lane, which binary search finds. A lane is a list of
 //! short sorted chunks, so a search compares O(log n) entries and adds one length for each preceding chunk.
+//!
+//! The order by nearest SLA breach is the exception. Conversations with an SLA deadline therefore have lanes of their
+//! own, and are also listed by deadline.
 
 use std::collections::VecDeque;
 
@@ -24,15 +27,24 @@ type Entry = (Millis, u64);
 pub(super) struct Lanes {
     by_priority: [Lane; PRIORITIES],
     expedited: Lane,
+    with_deadline: [Lane; PRIORITIES],
+    /// The conversations of `with_deadline`, as (SLA deadline, arrival number).
+    by_deadline: Lane,
 }
 
 impl Lanes {
     pub(super) fn insert(&mut self, place: &OrderInput) {
         self.lane(place).insert((place.since_ms, place.arrival));
+        if let Some(due_ms) = place.sla_due_ms.filter(|_| !place.expedited) {
+            self.by_deadline.insert((due_ms, place.arrival));
+        }
     }
 
     pub(super) fn remove(&mut self, place: &OrderInput) {
         self.lane(place).remove((place.since_ms, place.arrival));
+        if let Some(due_ms) = place.sla_due_ms.filter(|_| !place.expedited) {
+            self.by_deadline.remove((due_ms, place.arrival));
+        }
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -60,27 +72,41 @@ impl Lanes {
                 }) < mine
             })
         };
-        self.all().map(before).sum()
+        if *order != Order::NearestSlaBreach {
+            return self.all().map(before).sum();
+        }
+        let others: u64 = self.all().filter(|(_, of)| of.sla_due_ms.is_none()).map(before).sum();
+        let is_before =
+            |&(due_ms, arrival): &Entry| OrderKey::by_sla_deadline(due_ms, arrival).standing(order, now_ms) < mine;
+        others + self.by_deadline.prefix(is_before)
     }
 
     fn lane(&mut self, place: &OrderInput) -> &mut Lane {
-        match place.expedited {
-            true => &mut self.expedited,
-            false => &mut self.by_priority[usize::from(place.priority).min(PRIORITIES - 1)],
+        let priority = usize::from(place.priority).min(PRIORITIES - 1);
+        match (place.expedited, place.sla_due_ms) {
+            (true, _) => &mut self.expedited,
+            (false, Some(_)) => &mut self.with_deadline[priority],
+            (false, None) => &mut self.by_priority[priority],
         }
     }
 
     /// Iterates over the lanes (lists of equally urgent conversations), each with the priority and expedited flag that
-    /// its entries share.
+    /// its entries share. `sla_due_ms` only tells whether they have deadlines.
     fn all(&self) -> impl Iterator<Item = (&Lane, OrderInput)> {
-        let place = |expedited, priority| OrderInput {
+        let place = |expedited, priority, sla_due_ms| OrderInput {
             expedited,
             priority,
             since_ms: 0,
             arrival: 0,
+            sla_due_ms,
         };
-        let ordinary = (self.by_priority.iter().zip(0..)).map(move |(lane, priority)| (lane, place(false, priority)));
-        ordinary.chain(std::iter::once((&self.expedited, place(true, 0))))
+        let ordinary =
+            (self.by_priority.iter().zip(0..)).map(move |(lane, priority)| (lane, place(false, priority, None)));
+        let timed =
+            (self.with_deadline.iter().zip(0..)).map(move |(lane, priority)| (lane, place(false, priority, Some(0))));
+        ordinary
+            .chain(timed)
+            .chain(std::iter::once((&self.expedited, place(true, 0, None))))
     }
 }
 
@@ -157,6 +183,7 @@ mod tests {
     fn order() -> impl Strategy<Value = Order> {
         prop_oneof![
             Just(Order::StrictPriority),
+            Just(Order::NearestSlaBreach),
             (0..200u64).prop_map(|step_ms| Order::LinearAging { step_ms }),
             prop::collection::vec(0..5u32, PRIORITIES).prop_map(|mut rates| {
                 rates.sort_unstable();
@@ -182,7 +209,8 @@ mod tests {
             let mut lanes = Lanes::default();
             let mut all = Vec::new();
             for ((expedited, priority, since_ms), arrival) in recent_arrivals.into_iter().zip(0..) {
-                let place = OrderInput { expedited, priority, since_ms, arrival };
+                let sla_due_ms = (arrival % 3 > 0).then_some(since_ms * 7 % 100);
+                let place = OrderInput { expedited, priority, since_ms, arrival, sla_due_ms };
                 lanes.insert(&place);
                 all.push(place);
             }

@@ -1,7 +1,7 @@
 //! The order of conversations within a queue.
 //!
-//! Strict priority, linear aging and earliest deadline give each conversation a sort key that stays constant while it
-//! waits. The smallest key goes first.
+//! Strict priority, linear aging, earliest deadline and nearest SLA breach give each conversation a sort key that does
+//! not depend on the time. The smallest key goes first.
 //!
 //! With accumulating priority, the order changes over time, but only between priorities. Within one priority, the older
 //! conversation always has more credit. Each class of such a queue therefore holds a single priority ([`band`]) and is
@@ -21,6 +21,7 @@ pub(super) struct OrderInput {
     pub(super) priority: u8,
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
+    pub(super) sla_due_ms: Option<Millis>,
 }
 
 /// A conversation's sort key, which does not change over time. The smallest key goes first.
@@ -34,6 +35,8 @@ pub(super) struct OrderKey {
 /// The offset added to the rank of every conversation that is not expedited. Expedited conversations have rank 0, so
 /// they always go first and are sorted among themselves by age.
 const ORDINARY: u64 = 1 << 63;
+/// The offset that puts conversations without an SLA deadline after those that have one.
+const NO_DEADLINE: u64 = 1 << 62;
 
 impl OrderKey {
     /// A sentinel that sorts after every real key.
@@ -54,6 +57,10 @@ impl OrderKey {
                 let target_ms = targets_ms[usize::from(place.priority.min(PRIORITY_MAX))];
                 ORDINARY | place.since_ms.saturating_add(target_ms).min(ORDINARY - 1)
             }
+            Order::NearestSlaBreach => match place.sla_due_ms {
+                Some(due_ms) => return Self::by_sla_deadline(due_ms, place.arrival),
+                None => ORDINARY | NO_DEADLINE | below,
+            },
             // Equivalent to since − priority × step, offset by the highest priority to stay positive.
             Order::LinearAging { step_ms } => {
                 ORDINARY
@@ -73,6 +80,15 @@ impl OrderKey {
                 place.since_ms
             },
             arrival: place.arrival,
+        }
+    }
+
+    /// Returns the key of a conversation with a running SLA clock under [`Order::NearestSlaBreach`].
+    pub(super) fn by_sla_deadline(due_ms: Millis, arrival: u64) -> Self {
+        Self {
+            rank: ORDINARY | due_ms.min(NO_DEADLINE - 1),
+            since_ms: 0,
+            arrival,
         }
     }
 
@@ -141,6 +157,7 @@ pub(super) fn describe(order: &Order) -> Option<&'static str> {
         Order::StrictPriority | Order::LinearAging { .. } => None,
         Order::AccumulatingPriority { .. } => Some(Factor::PriorityCredit.text()),
         Order::EarliestDeadline { .. } => Some(Factor::EarliestDeadline.text()),
+        Order::NearestSlaBreach => Some(Factor::NearestSlaBreach.text()),
     }
 }
 
@@ -154,6 +171,7 @@ mod tests {
             priority,
             since_ms,
             arrival,
+            sla_due_ms: None,
         }
     }
 

@@ -55,6 +55,7 @@ impl RecentArrivals {
                 priority,
                 since_ms,
                 arrival: u64::MAX,
+                sla_due_ms: None,
             };
             u64::from(standing(&newcomer) < mine)
         };
@@ -88,6 +89,7 @@ mod tests {
             priority,
             since_ms,
             arrival: 1,
+            sla_due_ms: None,
         }
     }
 

@@ -246,6 +246,7 @@ impl Index {
             priority: PRIORITY_MAX / 2 + 1,
             since_ms: now_ms,
             arrival: u64::MAX,
+            sla_due_ms: None,
         };
         let ahead = self.queues[queue as usize].lanes.len();
         let estimate = self.wait_for(queue, &place, ahead, &staff, now_ms);

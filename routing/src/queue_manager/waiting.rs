@@ -25,6 +25,7 @@ pub(super) struct Waiting {
     pub(super) conversation: ConversationId,
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
+    pub(super) sla_due_ms: Option<std::num::NonZeroU64>,
     pub(super) class: u32,
     /// The conversation's epoch, a counter that increases with each offer and assignment. It seeds weighted random
     /// assignment.
@@ -128,6 +129,7 @@ impl Waiting {
             priority: self.priority,
             since_ms: self.since_ms,
             arrival: self.arrival,
+            sla_due_ms: self.sla_due_ms.map(u64::from),
         }
     }
 
@@ -212,6 +214,7 @@ impl Index {
                     conversation: demand.conversation,
                     since_ms: 0,
                     arrival: 0,
+                    sla_due_ms: None,
                     class,
                     offers: 0,
                     priority: 0,
@@ -233,6 +236,7 @@ impl Index {
         let waiting = &mut self.waiting[slot];
         waiting.since_ms = demand.since_ms;
         waiting.arrival = demand.arrival;
+        waiting.sla_due_ms = demand.sla_due_ms.and_then(std::num::NonZeroU64::new);
         waiting.offers = u32::try_from(demand.offers).unwrap_or(u32::MAX);
         waiting.priority = demand.priority;
         waiting.expedited = demand.expedited;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::conditions::Conditions;
 use crate::decimal::{Decimal, Number};
 use crate::ids::{AgentId, QueueId, SkillName};
 use crate::json_encoding::Duration;
@@ -166,7 +167,10 @@ pub struct Classification {
 pub struct Rule {
     /// The rule's name, unique within the tenant.
     pub name: String,
-    /// The rule's condition, a boolean CEL expression over the conversation's attributes.
+    /// The conditions that a conversation must satisfy.
+    #[serde(default)]
+    pub conditions: Conditions,
+    /// A boolean CEL expression that must also hold, or an empty string for none.
     pub when: String,
     /// The rule's possible outcomes, as (weight, classification). Most rules have only one. If there are several,
     /// traffic is split between them by weight, based on the conversation's ID.

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use super::classification::{Classification, Rule};
 use super::queue::QueueSettings;
+use super::sla::SlaPolicy;
 use crate::ids::{CalendarId, Millis, QueueId, SkillName};
 use crate::json_encoding;
 use crate::payload::Principal;
@@ -164,7 +165,10 @@ pub struct Policy {
     pub rules: Vec<Rule>,
     /// The default classification (queue, priority and skills) for conversations that match no routing rule.
     pub fallback: Option<Classification>,
-    /// The business hours calendars that queues can refer to.
+    /// The SLA policies, in evaluation order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slas: Vec<SlaPolicy>,
+    /// The business hours calendars that queues and SLAs can refer to.
     pub calendars: BTreeMap<CalendarId, Calendar>,
     /// The routing settings that apply to the whole tenant.
     pub routing: RoutingSettings,
@@ -199,6 +203,8 @@ pub struct ChangedParts {
     pub queues: Vec<QueueId>,
     /// Whether the routing rules changed, or the default classification for conversations that match no rule.
     pub rules: bool,
+    /// Whether the SLA policies changed.
+    pub slas: bool,
     /// The calendars that were added, changed or removed.
     pub calendars: Vec<CalendarId>,
     /// Whether the tenant-wide routing settings changed.
@@ -213,6 +219,7 @@ impl PolicyVersion {
             skills: replaced.skills.keys().cloned().collect(),
             queues: replaced.queues.keys().copied().collect(),
             rules: replaced.rules.is_some(),
+            slas: replaced.slas.is_some(),
             calendars: replaced.calendars.keys().copied().collect(),
             routing: replaced.routing.is_some(),
         }
@@ -226,6 +233,7 @@ pub(crate) struct Replaced {
     pub skills: BTreeMap<SkillName, Option<String>>,
     pub queues: BTreeMap<QueueId, Option<Arc<QueueSettings>>>,
     pub rules: Option<Arc<Rules>>,
+    pub slas: Option<Arc<Vec<SlaPolicy>>>,
     /// The previous definitions of the changed calendars. Their opening intervals are not stored, and are recomputed
     /// when an old version is restored.
     pub calendars: BTreeMap<CalendarId, Option<CalendarSettings>>,

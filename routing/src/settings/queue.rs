@@ -40,6 +40,9 @@ pub enum Order {
         #[schema(min_items = 10, max_items = 10)]
         targets_ms: [u64; PRIORITIES],
     },
+    /// Serves the conversation whose SLA deadline is the earliest. Conversations without a running SLA clock follow, by
+    /// priority and then by wait time. They can starve under sustained load.
+    NearestSlaBreach,
 }
 
 impl Default for Order {

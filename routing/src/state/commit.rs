@@ -79,6 +79,10 @@ impl Tenant {
         replace(&mut self.stored.name, changes.name);
         replace(&mut self.stored.skills, changes.skills);
         replace(&mut self.stored.rules, changes.rules);
+        if let Some(slas) = changes.slas {
+            view_events.timers(self.stored.slas.timer().as_slice(), slas.timer().as_slice());
+            self.stored.slas = slas;
+        }
         for (id, row) in changes.calendars {
             let before = self.stored.calendars.get(&id).and_then(|row| row.timer(id));
             let after = row.as_ref().and_then(|row| row.timer(id));
@@ -150,6 +154,9 @@ impl Tenant {
         }
         view_events.timers(&admit_deferred, &self.admission_timers());
         view_events.append_to(&mut events);
+        if let Some(change) = changes.automation {
+            self.commit_automation(change, &events, changes.at_ms);
+        }
         events
     }
 

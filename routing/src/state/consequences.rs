@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::config::{business_hours, policy};
-use super::conversation::{asynchronous, escalate, eviction, ownership, resume, start, transfer_exclusion};
+use super::conversation::{asynchronous, escalate, eviction, ownership, resume, sla, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
 use super::platform::outbox;
 use super::presence;
@@ -36,6 +36,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     asynchronous::apply_queue_rules(d)?;
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
+    sla::follow(d)?;
     mark_updated(d);
     eviction::schedule(d);
     policy::note_version(d);
@@ -49,6 +50,9 @@ fn mark_updated(d: &mut Draft<'_>) {
         let Some(before) = stored.conversations.get(&row.id) else {
             continue;
         };
+        if row.status() != before.status() {
+            Arc::make_mut(row).tracking.activity.status_change_ms = at_ms;
+        }
         if row.priority != before.priority
             || row.status() != before.status()
             || row.notes.disposition != before.notes.disposition

@@ -21,6 +21,7 @@ pub(super) mod relax;
 pub(super) mod reopening;
 pub(super) mod reroute;
 pub(super) mod resume;
+pub(super) mod sla;
 pub(super) mod snooze;
 pub(super) mod start;
 pub(super) mod status;

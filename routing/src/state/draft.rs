@@ -12,6 +12,7 @@ use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::email_tables::{KnownEmail, ReplyCount};
 use super::rows::queue::Queue;
+use super::rows::sla::TenantSlas;
 use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
 use crate::archive::{ArchiveObject, ObjectId};
 use crate::command::Principal;
@@ -61,6 +62,7 @@ pub(crate) struct Changes {
     pub(super) name: Option<Arc<str>>,
     pub(super) skills: Option<Arc<BTreeMap<SkillName, String>>>,
     pub(super) rules: Option<Arc<Rules>>,
+    pub(super) slas: Option<Arc<TenantSlas>>,
     pub(super) routing: Option<Arc<RoutingSettings>>,
     pub(super) calendars: BTreeMap<CalendarId, Option<Arc<CalendarRow>>>,
     pub(super) resources: BTreeMap<ResourceId, Option<Arc<Resource>>>,
@@ -79,6 +81,7 @@ pub(crate) struct Changes {
     pub(super) keys: Vec<KeyChange>,
     pub(super) emails: Vec<(u64, KnownEmail)>,
     pub(super) reply_counts: BTreeMap<u64, ReplyCount>,
+    pub(super) automation: Option<super::platform::automation::Change>,
     pub(super) residency: Option<super::conversation::eviction::Residency>,
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
@@ -144,6 +147,28 @@ impl<'a> Draft<'a> {
             conversation: Some(conversation),
             ..self.receipt()
         }
+    }
+
+    /// Runs an operation on conversations, and undoes its changes if it fails. It must not change settings or files.
+    pub(super) fn attempt<E>(&mut self, operation: impl FnOnce(&mut Self) -> Result<(), E>) -> Result<(), E> {
+        let now = &self.changes;
+        let rows = (
+            now.conversations.clone(),
+            now.agents.clone(),
+            now.queues.clone(),
+            now.reply_counts.clone(),
+        );
+        let counters = (now.arrivals, now.last_number, now.turn);
+        let (events, mentions) = (now.events.len(), now.mentions.len());
+        let result = operation(self);
+        if result.is_err() {
+            let now = &mut self.changes;
+            (now.conversations, now.agents, now.queues, now.reply_counts) = rows;
+            (now.arrivals, now.last_number, now.turn) = counters;
+            now.events.truncate(events);
+            now.mentions.truncate(mentions);
+        }
+        result
     }
 
     // ---- rows
@@ -225,6 +250,15 @@ impl<'a> Draft<'a> {
     pub(super) fn put_rules(&mut self, rules: Rules) {
         self.changes.rules = Some(Arc::new(rules));
         self.emit(Event::SettingsChanged);
+    }
+
+    pub(super) fn slas(&self) -> &Arc<TenantSlas> {
+        self.changes.slas.as_ref().unwrap_or(&self.base.stored.slas)
+    }
+
+    pub(super) fn slas_mut(&mut self) -> &mut TenantSlas {
+        let stored = &self.base.stored.slas;
+        Arc::make_mut(self.changes.slas.get_or_insert_with(|| stored.clone()))
     }
 
     pub(super) fn routing(&self) -> Arc<RoutingSettings> {

@@ -105,7 +105,11 @@ impl CommandFingerprint {
 /// These include generated IDs, the output of routing rules and LLMs, token attributes, times derived from settings,
 /// and the author's role and epoch.
 fn without_node_fields(mut said: Command) -> Command {
-    let is_from_caller = |name: &str| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name);
+    let is_from_caller = |name: &str| {
+        !name.starts_with(TOKEN_ATTRIBUTES)
+            && !crate::turn::LABELS.contains(&name)
+            && name != crate::conditions::COMPANY
+    };
     match &mut said {
         Command::StartConversation {
             conversation,
@@ -133,6 +137,12 @@ fn without_node_fields(mut said: Command) -> Command {
                 ..Default::default()
             };
         }
+        Command::Automation(command) => {
+            if let crate::automation::AutomationCommand::RunMacro(run) = &mut **command {
+                run.plan.steps.clear();
+                (run.editor.supervising, run.may_write) = (false, false);
+            }
+        }
         Command::StartOutbound(start) => {
             (start.conversation, start.classification) = (ConversationId(0), Classification::default());
             start.attributes.retain(|name, _| is_from_caller(name));
@@ -141,8 +151,12 @@ fn without_node_fields(mut said: Command) -> Command {
             conversation,
             reply_window_ms,
             pace_ms,
+            attributes,
             ..
-        } => (*conversation, *reply_window_ms, *pace_ms) = (ConversationId(0), 0, 0),
+        } => {
+            (*conversation, *reply_window_ms, *pace_ms) = (ConversationId(0), 0, 0);
+            attributes.remove(crate::conditions::COMPANY);
+        }
         Command::PostMessage { author: by, .. }
         | Command::Close { by, .. }
         | Command::Resume { by, .. }

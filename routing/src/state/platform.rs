@@ -3,6 +3,7 @@
 //! They are part of this state machine because they must be applied atomically with changes to conversations.
 
 pub(super) mod archive;
+pub(super) mod automation;
 pub(super) mod bot_turn;
 pub(super) mod channel_change;
 pub(super) mod contacts;

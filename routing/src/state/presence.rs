@@ -20,9 +20,14 @@ pub(crate) const OFFER_TIMEOUTS: &str = "offer_timeouts";
 /// Sets an agent's presence, and withdraws their offers unless they are available. All presence changes must use this
 /// function.
 pub(crate) fn set(d: &mut Draft<'_>, agent: AgentId, presence: Presence) -> Result<(), Rejection> {
+    let at_ms = d.at_ms;
     let row = d.agent_mut(agent)?;
     if row.presence == presence {
         return Ok(());
+    }
+    // Reloading the page must not restart the clock of a break.
+    if when_connected(&row.presence) != when_connected(&presence) {
+        row.presence_since_ms = at_ms;
     }
     let before = std::mem::replace(&mut row.presence, presence.clone());
     d.agent_item(
@@ -40,6 +45,13 @@ pub(crate) fn set(d: &mut Draft<'_>, agent: AgentId, presence: Presence) -> Resu
         }
     }
     snooze::presence_changed(d, agent, &before, &presence)
+}
+
+fn when_connected(presence: &Presence) -> &Presence {
+    match presence {
+        Presence::Disconnected { was, .. } => was,
+        other => other,
+    }
 }
 
 fn held(d: &Draft<'_>, agent: AgentId) -> Vec<ConversationId> {

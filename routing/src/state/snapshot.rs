@@ -66,6 +66,7 @@ struct TenantHeader {
     resources_version: u64,
     turns: Arc<RotationState>,
     feed: Arc<FeedCount>,
+    automation: Arc<super::rows::automation::AutomationProgress>,
     audit: Arc<AuditChain>,
     uploads: Arc<BTreeMap<FileId, Upload>>,
     files_bytes: u64,
@@ -85,6 +86,7 @@ struct TenantHeader {
     tombstones: u64,
     emails: u64,
     reply_counts: u64,
+    event_ids: u64,
     agents: u64,
     streams: u64,
     windows: u64,
@@ -132,6 +134,7 @@ impl CapturedState {
                 resources_version: stored.resources_version,
                 turns: stored.turns.clone(),
                 feed: stored.feed.clone(),
+                automation: stored.automation.clone(),
                 audit: stored.audit.clone(),
                 uploads: stored.uploads.clone(),
                 files_bytes: stored.files_bytes,
@@ -150,6 +153,7 @@ impl CapturedState {
                 tombstones: stored.tombstones.rows().len() as u64,
                 emails: stored.emails.len() as u64,
                 reply_counts: stored.reply_counts.len() as u64,
+                event_ids: stored.event_ids.len() as u64,
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
                 windows: stored.windows.len() as u64,
@@ -173,6 +177,7 @@ impl CapturedState {
             stored.archive.iter().try_for_each(|object| out.frame(object))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
+            out.settings(&stored.slas)?;
             out.settings(&stored.routing)?;
             out.settings(&stored.calendars)?;
             out.policies(&stored.policies)?;
@@ -186,6 +191,7 @@ impl CapturedState {
             out.rows(stored.tombstones.rows())?;
             out.rows(&stored.emails)?;
             out.rows(&stored.reply_counts)?;
+            out.rows(&stored.event_ids)?;
             out.rows(&stored.report.rows)?;
             out.rows(&stored.report.meters)?;
         }
@@ -267,7 +273,7 @@ impl HasSettings for Agent {
     type Settings = AgentSettings;
     type Rest = (
         (Presence, BTreeMap<Channel, u16>, Millis, u64, u8, bool, bool),
-        (Millis, Vec<Millis>, u32, Millis, Arc<HandleTimes>),
+        (Millis, Vec<Millis>, u32, Millis, Arc<HandleTimes>, Millis),
     );
 
     fn parts(&self) -> (&AgentSettings, Self::Rest) {
@@ -286,16 +292,18 @@ impl HasSettings for Agent {
             self.handled_today,
             self.today_since_ms,
             self.speeds.clone(),
+            self.presence_since_ms,
         );
         (&self.settings, (now, lately))
     }
 
     fn of(settings: AgentSettings, (now, lately): Self::Rest) -> Self {
         let (presence, load, idle_since_ms, agent_seq, timeouts_in_a_row, over_capacity, disabled) = now;
-        let (signed_in_at_ms, recent, handled_today, today_since_ms, speeds) = lately;
+        let (signed_in_at_ms, recent, handled_today, today_since_ms, speeds, presence_since_ms) = lately;
         Self {
             settings: Arc::new(settings),
             presence,
+            presence_since_ms,
             load,
             idle_since_ms,
             agent_seq,
@@ -479,7 +487,7 @@ impl FrameReader<'_> {
         let saved_views = self.rows(header.saved_views)?;
         let objects = (0..header.archive).map(|_| self.frame::<ArchiveObject>());
         let archive = Arc::new(objects.collect::<io::Result<Catalog>>()?);
-        let (skills, rules) = (self.settings()?, self.settings()?);
+        let (skills, rules, slas) = (self.settings()?, self.settings()?, self.settings()?);
         let (routing, calendars, policies) = (self.settings()?, self.settings()?, self.policies()?);
         let mut queues = BTreeMap::new();
         for _ in 0..header.queues {
@@ -495,6 +503,7 @@ impl FrameReader<'_> {
             resources_version: header.resources_version,
             turns: header.turns,
             feed: header.feed,
+            automation: header.automation,
             audit: header.audit,
             holds,
             saved_views,
@@ -510,6 +519,7 @@ impl FrameReader<'_> {
             keys,
             skills,
             rules,
+            slas,
             routing,
             calendars,
             policies,
@@ -521,6 +531,7 @@ impl FrameReader<'_> {
             tombstones: Tombstones::of(self.rows(header.tombstones)?),
             emails: self.rows(header.emails)?,
             reply_counts: self.rows(header.reply_counts)?,
+            event_ids: self.rows(header.event_ids)?,
             report: Report {
                 due_ms: header.report.due_ms,
                 waited_ms: header.report.waited_ms,

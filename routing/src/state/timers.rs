@@ -2,7 +2,7 @@
 
 use super::config::calendar;
 use super::conversation::{
-    asynchronous, close, deferred_admission, escalate, eviction, idle, offer, participants, relax, snooze, start,
+    asynchronous, close, deferred_admission, escalate, eviction, idle, offer, participants, relax, sla, snooze, start,
     transfer,
 };
 use super::draft::Draft;
@@ -30,6 +30,8 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::IdlePause { conversation, epoch } => idle::idle(d, conversation, epoch),
         Timer::SilentAbandon { conversation, epoch } => idle::abandoned(d, conversation, epoch),
         Timer::AssigneeAbsent { conversation } => asynchronous::assignee_absent(d, conversation),
+        Timer::Sla { conversation } => sla::timer_fired(d, conversation),
+        Timer::SlaReview { from } => sla::review_next_batch(d, from),
         Timer::QuarterHour => report::quarter_hour(d),
         Timer::Scheduled { conversation } => snooze::due(d, conversation),
         Timer::InvitationEnd { conversation, agent } => participants::invitation_end(d, conversation, agent),

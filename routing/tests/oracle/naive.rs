@@ -338,6 +338,12 @@ pub(crate) fn before(queue: &QueueView, now_ms: u64, a: &Demand, b: &Demand) -> 
     let age = (a.since_ms, a.arrival).cmp(&(b.since_ms, b.arrival));
     match &queue.settings.order {
         Order::StrictPriority => usual,
+        Order::NearestSlaBreach => match (a.sla_due_ms, b.sla_due_ms) {
+            (Some(first), Some(second)) => (first, a.arrival).cmp(&(second, b.arrival)),
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (None, None) => usual,
+        },
         Order::LinearAging { step_ms } => {
             let score = |d: &Demand| i128::from(d.since_ms) - i128::from(d.priority) * i128::from(*step_ms);
             score(a).cmp(&score(b)).then(age)

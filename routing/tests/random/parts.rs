@@ -3,6 +3,7 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use routing::automation::{AutomationCommand, MacroRun, Operation, Plan, Step};
 use routing::channels::{ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::*;
 use routing::contacts::ContactUpdate;
@@ -105,6 +106,38 @@ pub(super) fn triage() -> impl Strategy<Value = Command> {
             ..Update::default()
         })
     });
+    let update = update.boxed();
+    let operation =
+        prop_oneof![3 => update.clone().prop_map(Operation::Update), 1 => body().prop_map(Operation::Reply)];
+    let steps = vec(
+        operation.prop_map(|operation| Step {
+            action: String::new(),
+            operation,
+        }),
+        2..4,
+    );
+    let run = (conversation(), editor(), steps).prop_map(|(conversation, editor, mut steps)| {
+        // Validation allows one change of status, and no action marks spam.
+        let mut has_status = false;
+        for step in &mut steps {
+            if let Operation::Update(update) = &mut step.operation {
+                (update.status, update.spam) = (update.status.filter(|_| !has_status), None);
+                has_status |= update.status.is_some();
+            }
+        }
+
+        let plan = Plan {
+            name: "macro".to_owned(),
+            title: String::new(),
+            steps,
+        };
+        Command::Automation(Box::new(AutomationCommand::RunMacro(MacroRun {
+            plan,
+            conversation,
+            editor,
+            may_write: true,
+        })))
+    });
     let update =
         (conversation(), editor(), update).prop_map(|(conversation, editor, update)| Command::UpdateConversation {
             conversation,
@@ -119,7 +152,7 @@ pub(super) fn triage() -> impl Strategy<Value = Command> {
         }
     });
     let disable = (agent(), any::<bool>()).prop_map(|(agent, disabled)| Command::SetAgentDisabled { agent, disabled });
-    prop_oneof![8 => update, 2 => merge, 1 => disable].boxed()
+    prop_oneof![8 => update, 4 => run, 2 => merge, 1 => disable].boxed()
 }
 
 fn role() -> impl Strategy<Value = Role> {

@@ -343,6 +343,7 @@ fn timer(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Timer> {
         "abandon_hold" => Timer::AbandonHold { conversation },
         "preference_end" => Timer::PreferenceEnd { conversation },
         "exclusion_end" => Timer::ExclusionEnd { conversation },
+        "sla" => Timer::Sla { conversation },
         "archive" => Timer::Archive { conversation },
         "delivery_deadline" => Timer::DeliveryDeadline { conversation },
         "relaxation" => Timer::Relaxation {
@@ -381,6 +382,7 @@ fn rules(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
         };
         rules.push(Rule {
             name: name.to_owned(),
+            conditions: Default::default(),
             when: when.to_owned(),
             parts: vec![(1, given)],
         });

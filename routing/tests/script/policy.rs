@@ -11,7 +11,7 @@ use routing::settings::{Calendar, Policy, PolicyVersion};
 use routing::state::Tenant;
 
 use super::parse::{self, Arguments, Fallible, Names};
-use super::trace;
+use super::{sla, trace};
 
 /// Applies a configuration command to a draft policy.
 fn change(policy: &mut Policy, command: Command) -> Fallible<()> {
@@ -43,6 +43,9 @@ pub(super) fn draft(
     }
     let now = || tenant.map(Tenant::policy).unwrap_or_default();
     let name = args.next("command")?;
+    if name == "sla" {
+        return sla::put(drafted.get_or_insert_with(now), names, args);
+    }
     let command = parse::command(names, name, args)?.ok_or("unknown command")?;
     change(drafted.get_or_insert_with(now), command)
 }
@@ -80,6 +83,7 @@ pub(super) fn version(names: &Names, version: &PolicyVersion) -> String {
             .map(|calendar| format!("calendar {}", names.k(*calendar))),
     );
     parts.extend(changed.rules.then(|| "rules".to_owned()));
+    parts.extend(changed.slas.then(|| "slas".to_owned()));
     parts.extend(changed.routing.then(|| "routing".to_owned()));
     format!(
         "{} since index {} at {} by {by} {:?}: {}",

@@ -482,6 +482,11 @@ impl Runner {
                     Err(gap) => writeln!(out, "{gap}")?,
                 }
             }
+            "sla" => {
+                let id = self.names.conversation(args.next("conversation")?);
+                let view = tenant.conversation(id).ok_or("no such conversation")?;
+                writeln!(out, "{} {}", self.names.c(id), super::sla::describe(&view))?;
+            }
             "policies" => {
                 for version in tenant.policies() {
                     writeln!(out, "{}", policy::version(&self.names, version))?;

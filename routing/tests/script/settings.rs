@@ -183,6 +183,9 @@ pub(super) fn queue(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Com
         fill(targets, &mut targets_ms, millis)?;
         s.order = Order::EarliestDeadline { targets_ms };
     }
+    if args.flag("nearest_breach") {
+        s.order = Order::NearestSlaBreach;
+    }
     s.assignment_method = match args.key("choice") {
         None | Some("longest_idle") => AssignmentMethod::LongestIdle,
         Some("least_loaded") => AssignmentMethod::LeastLoaded,

@@ -81,6 +81,8 @@ impl Names {
                 format!("invitation_end {} {}", self.c(*conversation), self.a(*agent))
             }
             Timer::CalendarEdge { calendar } => format!("calendar_edge {}", self.k(*calendar)),
+            Timer::Sla { conversation } => format!("sla {}", self.c(*conversation)),
+            Timer::SlaReview { .. } => "sla_review".to_owned(),
             Timer::QuarterHour => "quarter_hour".to_owned(),
             Timer::AdmitDeferred { queue } => format!("let_in {}", self.q(*queue)),
         }
@@ -272,6 +274,13 @@ impl Names {
                 bytes,
                 ..
             } => format!("{} sends {name} ({media_type}, {bytes} bytes)", self.author(author)),
+            EntryKind::Automation(run) => format!("{} runs", run.name),
+            EntryKind::Sla {
+                alert,
+                metric,
+                policy,
+                due_ms,
+            } => format!("SLA {alert:?} {policy} {} due={}", metric.as_str(), time(*due_ms)),
             EntryKind::ChannelChanged { channel } => format!("continues on {}", channel.0),
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
             EntryKind::Email { of, email } => format!("#{of} is from {} ({:?})", email.from.address, email.source),
@@ -563,6 +572,13 @@ impl Names {
                 let (customer, by) = (&fact.customer.0, self.principal(&fact.by));
                 format!("customer {customer} updated by {by}: {:?}", fact.update)
             }
+            Event::External(_) => "an external event arrives".to_owned(),
+            Event::SlaResult {
+                conversation,
+                metric,
+                is_met,
+                ..
+            } => format!("{} SLA {} met={is_met}", self.c(*conversation), metric.as_str()),
             Event::CapacityWaived { agent } => format!("{} goes beyond capacity", self.a(*agent)),
             Event::Derived { source, conversation } => {
                 format!("{} derives from {}", self.c(*conversation), self.c(*source))

@@ -11,6 +11,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use routing::command::{Command, IdempotencyKey, Principal};
+use routing::conditions::{Condition, Conditions, Field, Operator};
 use routing::event::Receipt;
 use routing::ids::{AgentId, CalendarId, CustomerId, Millis};
 use routing::rejection::Rejection;
@@ -233,6 +234,8 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
                 settings.offer_timeout_ms = rng.random_range(100..3_000);
                 settings.auto_accept = rng.random_ratio(1, 4);
             }
+            let calendar = policy.calendars.contains_key(&calendar).then_some(calendar);
+            policy.slas = slas(calendar, rng);
             Command::ActivatePolicy {
                 policy: Box::new(policy),
                 expected: rng.random_bool(0.8).then(|| tenant.policy_version()),
@@ -267,8 +270,23 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
     }
 }
 
+/// Returns a policy for high priorities, and usually one for the rest, with targets that expire within a run.
+fn slas(calendar: Option<CalendarId>, rng: &mut ChaCha8Rng) -> Vec<SlaPolicy> {
+    let mut slas = vec![SlaPolicy::named("urgent")];
+    slas[0].conditions = Conditions::all([Condition::new(Field::Priority, Operator::AtLeast, [6])]);
+    slas.extend(rng.random_ratio(3, 4).then(|| SlaPolicy::named("standard")));
+    for sla in &mut slas {
+        sla.first_response_ms = Some(rng.random_range(100..3_000));
+        sla.next_response_ms = rng.random_bool(0.7).then(|| rng.random_range(100..2_000));
+        sla.resolution_ms = Some(rng.random_range(1_000..10_000));
+        sla.calendar = calendar.filter(|_| rng.random_bool(0.5));
+    }
+    slas
+}
+
 fn order(rng: &mut ChaCha8Rng) -> Order {
-    match rng.random_range(0..4u8) {
+    match rng.random_range(0..5u8) {
+        4 => Order::NearestSlaBreach,
         0 => Order::StrictPriority,
         1 => Order::LinearAging { step_ms: 400 },
         2 => Order::AccumulatingPriority {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::placement::led;
 use crate::limits::SLOW_FLUSH;
 use crate::raft::frames::{FlushesResponse, LedShard, kind};
-use crate::shard::TransferReason;
+use crate::shard::{Replica, TransferReason};
 use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
@@ -26,6 +26,8 @@ const STABLE_FOR: Duration = Duration::from_secs(30);
 /// After a node steps down as a shard's leader because its disk is slow, rebalancing does not make it the leader again
 /// for this long. The period is long because the disk may be slow only under a leader's load.
 const SLOW_DISK_EXCLUSION: Duration = Duration::from_secs(600);
+/// How far a successor may lag. The shard is unavailable until its new leader has applied the whole log.
+const LAG_MAX: Duration = Duration::from_millis(250);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Periodically checks whether this node leads the most shards, and if so transfers leadership of one to a less busy
@@ -50,8 +52,10 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
         };
         if let Some((shard, from, to)) = next_transfer(led)
             && from == inner.node
-            && inner.may_lead(to, shard).await
             && let Some(replica) = inner.replica(shard)
+            && inner.may_lead(to, &replica).await
+            // Rebalancing can wait for a later round, so it never interrupts a side effect.
+            && let Some(_handover) = replica.handover.begin().await
         {
             tracing::info!(%shard, %to, "transferring leadership to a node that leads fewer shards");
             let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
@@ -80,10 +84,12 @@ fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId
 }
 
 impl Inner {
-    /// Returns whether `node` responds and is fit to lead `shard`.
-    async fn may_lead(&self, node: NodeId, shard: ShardId) -> bool {
+    /// Returns whether `node` responds, has caught up and is fit to lead the shard of `replica`.
+    async fn may_lead(&self, node: NodeId, replica: &Replica) -> bool {
+        let (shard, applied) = (replica.shard, replica.mark.borrow().index);
+        tokio::time::sleep(LAG_MAX).await;
         let answer: Option<FlushesResponse> = self.ask_peer(node, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
-        answer.is_some_and(is_fit_to_lead)
+        answer.is_some_and(|answer| answer.applied >= applied && is_fit_to_lead(answer))
     }
 }
 
@@ -126,6 +132,7 @@ mod tests {
                 took_ms: Some(took_ms),
                 has_disk_space: true,
                 stepped_down_ms_ago,
+                applied: 0,
             })
         };
         assert!(is_fit(5, None));

@@ -49,8 +49,10 @@ impl Inner {
     /// Returns this node's flush latency and disk status, which the shard's leader uses to choose a successor. Returns
     /// `None` if this node has no open replica of the shard.
     pub(crate) fn flushes(&self, shard: ShardId) -> Option<FlushesResponse> {
-        let took = self.replica(shard)?.flush_times.typical();
+        let replica = self.replica(shard)?;
+        let (took, applied) = (replica.flush_times.typical(), replica.mark.borrow().index);
         Some(FlushesResponse {
+            applied,
             took_ms: took.map(|took| took.as_millis() as u64),
             has_disk_space: !self.disk_low.load(Ordering::Relaxed) && !self.leaves.load(Ordering::Relaxed),
             stepped_down_ms_ago: self.since_step_down(shard).map(|ago| ago.as_millis() as u64),
@@ -121,6 +123,7 @@ mod tests {
         took_ms: Some(5),
         has_disk_space: true,
         stepped_down_ms_ago: None,
+        applied: 0,
     };
 
     fn takes(took_ms: u64) -> FlushesResponse {

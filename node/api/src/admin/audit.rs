@@ -29,6 +29,10 @@ pub struct AuditLogParams {
     /// retained record.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub after: Option<u64>,
+    /// Returns the last records whose `number` is less than this value, still in ascending order. Pass a very large
+    /// number to get the newest records.
+    #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
+    pub before: Option<u64>,
     /// The maximum number of records to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
@@ -55,7 +59,35 @@ pub async fn audit(
     QueryParams(params): QueryParams<AuditLogParams>,
 ) -> Result<Response, Problem> {
     let (after, limit) = (params.after.unwrap_or(0), page_limit(params.limit, PAGE_MAX)?);
-    let lines = state.query(tenant, query::AuditLog { after, limit }).await?;
+    let lines = match params.before {
+        Some(before) => last_records(&state, tenant, after, before, limit).await?,
+        None => state.query(tenant, query::AuditLog { after, limit }).await?,
+    };
     let lines: String = lines.into_iter().flat_map(|line| [line, "\n".to_owned()]).collect();
     Ok(([(header::CONTENT_TYPE, "application/jsonl")], lines).into_response())
+}
+
+/// Returns the last `limit` records whose numbers are between `after` and `before`, exclusive.
+async fn last_records(
+    state: &AppState,
+    tenant: TenantId,
+    after: u64,
+    before: u64,
+    limit: usize,
+) -> Result<Vec<String>, Problem> {
+    let (first, last) = state.query(tenant, query::AuditRange).await?;
+    let end = last.min(before.saturating_sub(1));
+    let mut after = after.max(first.saturating_sub(1)).max(end.saturating_sub(limit as u64));
+    let mut lines = Vec::new();
+    // A query's output is also limited in bytes, and a short page would leave a gap before `before`.
+    while after < end {
+        let limit = (end - after) as usize;
+        let page = state.query(tenant, query::AuditLog { after, limit }).await?;
+        if page.is_empty() {
+            break;
+        }
+        after += page.len() as u64;
+        lines.extend(page);
+    }
+    Ok(lines)
 }

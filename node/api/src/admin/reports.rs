@@ -13,7 +13,6 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::model::report::{LiveBody, Report};
-use crate::reports::feedback::{self, FeedbackReport, FeedbackReportParams};
 use crate::reports::intraday::{self, IntradayParams, IntradayReport};
 use crate::reports::replay::{self, ReplayRequest, ReplayResponse};
 use crate::reports::wallboard::{self, Wallboard};
@@ -26,7 +25,6 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(tenant_live))
         .routes(routes!(tenant_wallboard))
         .routes(routes!(tenant_intraday))
-        .routes(routes!(tenant_feedback))
         .routes(routes!(tenant_replay))
 }
 
@@ -114,28 +112,6 @@ pub async fn tenant_intraday(
     QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
     intraday::build_report(&state, &admin.within(tenant), params).await
-}
-
-/// Retrieves a tenant's customer satisfaction and conversion metrics.
-///
-/// This is the admin equivalent of `GET /v1/reports/feedback`.
-///
-/// # Errors
-/// Returns `bad_parameter` if the time range is empty, and `too_large` if the report exceeds
-/// its row limit.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), FeedbackReportParams),
-    responses((status = 200, body = FeedbackReport)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-pub async fn tenant_feedback(
-    State(state): State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    QueryParams(params): QueryParams<FeedbackReportParams>,
-) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, &admin.within(tenant), params).await
 }
 
 /// Simulates a tenant's past traffic under different routing policies.

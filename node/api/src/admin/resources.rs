@@ -23,6 +23,7 @@ use runtime::limits::TENANT_MAX_BYTES;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use utoipa::openapi::{RefOr, Schema};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -372,7 +373,13 @@ pub async fn put(
         expected: if only_new { Some(0) } else { if_match(&headers)? },
         content,
     };
-    save(&state, (admin, tenant), key, vec![change], note).await
+    let saved = save(&state, (admin, tenant), key, vec![change], note).await;
+    saved.map_err(|mut problem| {
+        for error in &mut problem.errors {
+            error.pointer = error.pointer.replacen("/changes/0/resource", "", 1);
+        }
+        problem
+    })
 }
 
 /// Deletes a resource.
@@ -452,6 +459,17 @@ pub async fn change(
     save(&state, (admin, tenant), key, changes, body.note).await
 }
 
+/// Converts a schema to JSON, which sorts its properties, and records their declared order for generated forms.
+fn with_property_order(schema: &RefOr<Schema>) -> Value {
+    let mut value = json!(schema);
+    if let RefOr::T(Schema::Object(object)) = schema
+        && object.properties.len() > 1
+    {
+        value["x-property-order"] = object.properties.keys().map(String::as_str).collect();
+    }
+    value
+}
+
 /// Replaces the generic resource routes in an OpenAPI document with typed routes and schemas for each kind.
 pub(crate) fn per_kind(mut description: Value) -> Value {
     const ANY: &str = "#/components/schemas/AnyResource";
@@ -487,7 +505,9 @@ pub(crate) fn per_kind(mut description: Value) -> Value {
         }
         let mut of_type = Vec::new();
         (kind.schemas)(&mut of_type);
-        let of_type = of_type.into_iter().map(|(name, schema)| (name, json!(schema)));
+        let of_type = of_type
+            .into_iter()
+            .map(|(name, schema)| (name, with_property_order(&schema)));
         let made = schemas
             .iter()
             .map(|(any, schema)| (any.replace("AnyResource", &name), own(schema)));

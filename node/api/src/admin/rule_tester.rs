@@ -1,6 +1,6 @@
 //! Tests the routing rules against a hypothetical conversation, without starting one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -13,6 +13,9 @@ use policy::rules::{RoutingOverrides, RuleContext, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes, attributes_in};
+use routing::channels::SUBJECT;
+use routing::command::Value;
+use routing::conditions::COMPANY;
 use routing::ids::{Channel, CustomerId, QueueId, TenantId};
 use routing::settings::{AgentSettings, Policy};
 use runtime::limits::POLICY_MAX_BYTES;
@@ -45,6 +48,18 @@ pub struct RuleTestRequest {
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub trusted: Attributes,
+    /// The conversation's subject.
+    #[schema(max_length = 1024)]
+    pub subject: Option<String>,
+    /// The text of the first message.
+    #[schema(max_length = 16384)]
+    pub message: Option<String>,
+    /// The ID of the customer's company.
+    #[schema(max_length = 256)]
+    pub company: Option<String>,
+    /// The conversation's initial tags.
+    #[serde(default)]
+    pub tags: BTreeSet<String>,
     /// The routing policy to test. Defaults to the active policy.
     #[serde(default)]
     pub policy: Option<PolicyBody>,
@@ -101,9 +116,14 @@ pub async fn test_rules(
         signed: attributes_in(request.trusted).into(),
         ..Identity::for_customer(tenant, customer.clone())
     };
+    let mut attributes = identity.attributes(attributes_in(request.attributes))?;
+    for (name, text) in [(SUBJECT, request.subject), (COMPANY, request.company)] {
+        attributes.extend(text.map(|text| (name.to_owned(), Value::Text(text))));
+    }
     let situation = RuleContext {
-        attributes: &identity.attributes(attributes_in(request.attributes))?,
-        tags: &Default::default(),
+        message: request.message.as_deref(),
+        attributes: &attributes,
+        tags: &request.tags,
         channel: &request.channel,
         customer: &customer,
     };

@@ -80,6 +80,7 @@ fn field(rule: Option<usize>, error: &RuleError) -> FieldProblem {
     let pointer = match (rule, error) {
         (Some(at), RuleError::DuplicateName(_)) => format!("/rules/{at}/name"),
         (Some(at), RuleError::NoParts | RuleError::NoQueue(_)) => format!("/rules/{at}/parts"),
+        (Some(at), RuleError::Condition(error)) => format!("/rules/{at}/conditions{}", error.pointer()),
         (Some(at), _) => format!("/rules/{at}/when"),
         (None, RuleError::TooMany(_)) => "/rules".to_owned(),
         (None, _) => "/fallback/queues".to_owned(),

@@ -1,6 +1,6 @@
 //! The JSON representations of routing explanations.
 
-use engine::query::RoutingExplanation;
+use engine::query::{RoutingExplanation, WaitDetails};
 use routing::command::Explanation;
 use routing::factor::Factor;
 use routing::ids::AgentId;
@@ -107,8 +107,11 @@ pub struct ExplanationResponse {
     /// The position of a waiting conversation in its queue, starting at 1.
     pub position: Option<u64>,
     /// The eligibility filters that currently exclude agents from a waiting conversation. If the request names an
-    /// agent, only the filters that exclude that agent are listed.
+    /// agent, only the filters that exclude that agent are listed. For a conversation that is no longer waiting, they
+    /// are the requirements that the agent's current settings do not meet.
     pub removed: Vec<FilteredAgents>,
+    /// The other facts about a waiting conversation. `null` if it is not waiting.
+    pub wait: Option<WaitDetails>,
 }
 
 impl From<RoutingExplanation> for ExplanationResponse {
@@ -117,6 +120,7 @@ impl From<RoutingExplanation> for ExplanationResponse {
             decided: why.decided.as_deref().map(Decision::from),
             position: why.position,
             removed: removed_out(&why.removed),
+            wait: why.wait.map(|wait| *wait),
             summary: why.summary,
             sentences: why.sentences,
         }

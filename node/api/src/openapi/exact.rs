@@ -37,6 +37,8 @@ pub(super) fn refine(mut document: Value) -> Value {
     for name in request_schemas(&document, &schemas) {
         if let Some(schema) = schemas.get_mut(&name)
             && schema["properties"].is_object()
+            // CloudEvents allows any extension attribute.
+            && name != "CloudEvent"
         {
             schema["additionalProperties"] = json!(false);
         }

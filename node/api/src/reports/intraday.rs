@@ -65,6 +65,9 @@ pub struct IntradayWait {
     /// The ID of the conversation's customer. Omitted unless the caller has `conversations:read` or `contacts:read`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customer: Option<String>,
+    /// The name or address that the customer gave, if any. Omitted whenever `customer` is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contact_name: Option<String>,
     /// The ID of the first queue in which the conversation waited.
     pub queue: QueueId,
     /// The time at which the conversation started, in Unix milliseconds.
@@ -97,6 +100,7 @@ pub(crate) async fn build_report(
     let wait = |wait: LongWait| IntradayWait {
         conversation: wait.conversation,
         customer: may_see_customers(identity).then_some(wait.customer.0),
+        contact_name: wait.contact_name.filter(|_| may_see_customers(identity)),
         queue: wait.queue,
         started_at_ms: wait.started_at_ms,
         answered_at_ms: wait.answered_at_ms,

@@ -71,7 +71,7 @@ pub struct ReplayResponse {
 pub struct ReplayRun {
     /// The combined metrics of all queues.
     pub all: ReplayMetrics,
-    /// The metrics of each queue, keyed by queue name.
+    /// The metrics of each queue, keyed by its current name. A conversation that entered no queue counts only in `all`.
     pub queues: BTreeMap<String, ReplayMetrics>,
     /// The mean agent occupancy, which is the share of available time spent handling conversations. `null` if unknown.
     pub occupancy: Option<f64>,
@@ -98,6 +98,8 @@ pub struct ReplayMetrics {
     pub answered: u64,
     /// The number of conversations in which the customer left before reaching an agent.
     pub abandoned: u64,
+    /// The number of other conversations that never reached an agent, such as those that a closed queue rejected.
+    pub turned_away: u64,
     /// The share of conversations answered within the SLA threshold, ignoring those abandoned within it. `null` if there
     /// is no data.
     pub service_level: Option<f64>,
@@ -115,6 +117,7 @@ impl From<Numbers> for ReplayMetrics {
             offered: numbers.offered,
             answered: numbers.answered,
             abandoned: numbers.abandoned,
+            turned_away: numbers.turned_away,
             service_level: numbers.service_level(),
             average_speed_of_answer_ms: numbers.asa_ms,
             wait_p90_ms: numbers.p90_ms,
@@ -200,10 +203,21 @@ async fn trace(past: &HistoryRange<'_>) -> Result<Trace, Problem> {
     })
 }
 
+/// Undoes the renaming of queues, because the simulation matches agents and results to queues by name.
+fn use_current_names(policy: &mut Policy, current: &Policy) {
+    for (id, settings) in &current.queues {
+        let is_taken = policy.queues.values().any(|queue| queue.name == settings.name);
+        if let Some(queue) = policy.queues.get_mut(id).filter(|_| !is_taken) {
+            queue.name.clone_from(&settings.name);
+        }
+    }
+}
+
 fn compare(trace: &Trace, policies: Vec<Policy>) -> Result<ReplayResponse, Problem> {
     let failed = |error: ReplayError| Problem::unprocessable("replay_failed", error.to_string());
     let (people, until) = (People::of(&trace.conversations), Instant::now() + REPLAY_DEADLINE);
-    let run = |(number, policy): (u32, Policy)| {
+    let run = |(number, mut policy): (u32, Policy)| {
+        use_current_names(&mut policy, &trace.setting.policy);
         let (plan, lost) = plan_from_file(trace, &format!("policy {number}"), policy, Vec::new()).map_err(failed)?;
         let metrics = simulate_until(trace, &people, &plan, ACCEPT_DELAY_MS, Some(until));
         metrics.map(|metrics| ReplayRun::of(metrics, lost)).map_err(failed)

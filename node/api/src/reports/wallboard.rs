@@ -51,6 +51,9 @@ pub struct WallboardWaiting {
     /// The ID of the waiting customer. Omitted unless the caller has `conversations:read` or `contacts:read`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customer: Option<String>,
+    /// The name or address that the customer gave, if any. Omitted whenever `customer` is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contact_name: Option<String>,
     /// The queue in which the conversation is waiting.
     pub queue: QueueId,
     /// The time that the conversation has waited so far, in milliseconds.
@@ -115,6 +118,7 @@ impl Wallboard {
         let longest = board.longest.into_iter().map(|waiting| WallboardWaiting {
             conversation: waiting.conversation,
             customer: shows_customers.then_some(waiting.customer),
+            contact_name: waiting.contact_name.filter(|_| shows_customers),
             queue: waiting.queue,
             waited_ms: waiting.waited_ms,
         });

@@ -15,7 +15,8 @@ const STYLES: [(&str, &str); 4] = [
     ("em", "font-style:normal;font-size:13px;color:#59636e"),
 ];
 
-fn escape(text: &str) -> String {
+/// Escapes text for HTML content or a double-quoted attribute.
+pub fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 

@@ -208,7 +208,12 @@ fn multipart(email: &OutboundEmail) -> anyhow::Result<MultiPart> {
 fn file_part(file: &Attachment, content_id: Option<&str>, content: Vec<u8>) -> anyhow::Result<SinglePart> {
     // Only Base64 keeps a file byte for byte, and composite types must not use it (RFC 2045, section 6.4).
     let is_composite = file.media_type.starts_with("message/") || file.media_type.starts_with("multipart/");
-    let content_type = match ContentType::parse(&file.media_type) {
+    // Without a charset, a client reads text as ASCII (RFC 2046, section 4.1.2).
+    let media_type = match file.media_type.starts_with("text/") && !file.media_type.contains("charset=") {
+        true => format!("{}; charset={}", file.media_type, mail::detect_charset(&content)),
+        false => file.media_type.clone(),
+    };
+    let content_type = match ContentType::parse(&media_type) {
         Ok(content_type) if !is_composite => content_type,
         _ => ContentType::parse("application/octet-stream")?,
     };

@@ -163,6 +163,10 @@ impl<'a> Importer<'a> {
             .session
             .search(&format!("UID {}:*", last_uid.saturating_add(1)))
             .await?;
+        // An empty folder has nothing to renumber, so whatever it holds next is new, however old.
+        if last_uid > 0 && uids.is_empty() && self.session.search("ALL").await?.is_empty() {
+            self.cursor.restart(0);
+        }
         // A range with `*` always includes the last email.
         uids.retain(|uid| *uid > last_uid);
         let Some(highest_uid) = uids.last().copied() else {

@@ -303,7 +303,8 @@ impl Outgoing<'_> {
             },
             None => None,
         };
-        let quotes = render::quotes(history, &composition, &email.attachments, original);
+        let zone = render::time_zone(self.state, self.tenant).await?;
+        let quotes = render::quotes(history, &composition, &email.attachments, original, &zone);
         let Rendered { text, html } = match body(entry) {
             // Transcripts and surveys have their own layout.
             Some(body) if body.media_type == markdown::MEDIA_TYPE && author(entry) == Some(&Author::System) => {

@@ -1,11 +1,15 @@
 //! The text and HTML of an outbound email: its message, signature and quoted history.
 
 use engine::message_text::text_and_choices;
+use engine::{AppState, query};
+use jiff::tz::TimeZone;
 use protocol::email::EmailContent;
 use protocol::frames::Text;
 use routing::email::{Attachment, Email, Mailbox};
 use routing::event::Entry;
+use routing::ids::TenantId;
 use routing::outbound_email::Composition;
+use runtime::problem::Problem;
 use text::markdown;
 
 use super::history::{History, body};
@@ -100,12 +104,20 @@ fn plain_text(source: &str) -> String {
     mail::html::to_text(&markdown::to_html_with_images(source, |_| true))
 }
 
+/// Returns the workspace's time zone, in which quotes are dated.
+pub(super) async fn time_zone(state: &AppState, tenant: TenantId) -> Result<TimeZone, Problem> {
+    let name = state.query(tenant, query::TimeZone).await?;
+    let zone = policy::time_zones::current().get(&name);
+    Ok(zone.unwrap_or(TimeZone::UTC))
+}
+
 /// Renders the quoted or forwarded messages. `original` is the complete content of a forwarded email, if it has any.
 pub(super) fn quotes(
     history: &History,
     composition: &Composition,
     attachments: &[Attachment],
     mut original: Option<EmailContent>,
+    zone: &TimeZone,
 ) -> Rendered {
     let mut all = Rendered::default();
     for entry in composition.quoted.iter().filter_map(|seq| history.entry(*seq)) {
@@ -114,7 +126,10 @@ pub(super) fn quotes(
             .take()
             .map_or_else(|| Rendered::entry(entry, attachments), Rendered::content);
         let time = jiff::Timestamp::from_millisecond(entry.at_ms as i64).unwrap_or_default();
-        let time = time.strftime("%a, %-d %b %Y at %H:%M UTC").to_string();
+        let time = time
+            .to_zoned(zone.clone())
+            .strftime("%a, %-d %b %Y at %H:%M %Z")
+            .to_string();
         if composition.is_forward {
             all.push(&Rendered::plain(&forward_header(email, &time)));
             all.push(&content);

@@ -135,6 +135,7 @@ async fn email_draft(
     let agent = agent_name(&state, identity.tenant, identity.agent());
     let participants = context.view.features.external_participants.iter();
     let participants = participants.filter(|_| matches!(mode, DraftMode::Reply | DraftMode::ReplyAll));
+    let zone = render::time_zone(&state, identity.tenant).await?;
     Ok(axum::Json(EmailDraft {
         account: account.name.clone(),
         from: account.sender(agent.as_deref()),
@@ -146,7 +147,7 @@ async fn email_draft(
         unverified: draft.unverified.into_iter().map(|mailbox| mailbox.address).collect(),
         participants: participants.map(|participant| participant.name.clone()).collect(),
         subject: draft.subject,
-        quoted: render::quotes(&context.history, &draft.composition, &[], None).text,
+        quoted: render::quotes(&context.history, &draft.composition, &[], None, &zone).text,
         attachments: match mode {
             DraftMode::Forward => context.forwardable().to_vec(),
             _ => Vec::new(),

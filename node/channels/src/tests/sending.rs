@@ -72,6 +72,21 @@ async fn a_reply_is_one_email_with_everything() {
 }
 
 #[tokio::test]
+async fn a_text_file_is_labeled_with_its_charset() {
+    let thread = Thread::new(json!({})).await;
+    let content = "品名,数量\n".as_bytes();
+    let mut request = email_to(HANA, "Your order");
+    request["attachments"] = json!([thread.upload("name=order.csv&staged=true", content).await["file"]]);
+    let mail = thread.send(thread.post("emails", request).await).await.unwrap();
+    let raw = String::from_utf8(mail.formatted()).unwrap().to_lowercase();
+    assert!(
+        raw.split_once("order.csv").unwrap().1.contains("charset=utf-8"),
+        "{raw}"
+    );
+    assert_eq!(parse(&mail).attachments[0].content[..], content[..]);
+}
+
+#[tokio::test]
 async fn a_retry_sends_nothing_more() {
     let thread = Thread::new(json!({})).await;
     let mut body = email_to(HANA, "Attached.");

@@ -1,4 +1,4 @@
-//! Tests of surveys, orders and the feedback report.
+//! Tests of surveys, orders and their reports.
 
 use std::sync::atomic::Ordering;
 
@@ -30,10 +30,29 @@ async fn served(ago_ms: u64) -> (TestNode, String, String) {
     (rig, id, path)
 }
 
-async fn report(rig: &TestNode, by: &str) -> Value {
-    let (from_ms, until_ms) = (now_ms() - DAY_MS, now_ms() + DAY_MS);
-    let path = format!("/v1/reports/feedback?from_ms={from_ms}&until_ms={until_ms}&by={by}");
-    rig.get(&path, &supervisor()).await.ok()
+async fn report(rig: &TestNode, route: &str) -> Value {
+    let day = |at_ms: u64| {
+        jiff::Timestamp::from_millisecond(at_ms as i64)
+            .unwrap()
+            .strftime("%F")
+            .to_string()
+    };
+    let (from, to) = (day(now_ms() - DAY_MS), day(now_ms() + DAY_MS));
+    rig.get(&format!("/v1/reports/{route}&from={from}&to={to}"), &supervisor())
+        .await
+        .ok()
+}
+
+/// Returns the key of a report's first row, and its values by metric.
+async fn first_row(rig: &TestNode, params: &str) -> (Value, Value) {
+    let report = report(rig, &format!("summary?{params}")).await;
+    let (metrics, row) = (
+        report["metrics"].as_array().unwrap().iter().enumerate(),
+        &report["rows"][0],
+    );
+    let values =
+        metrics.map(|(index, metric)| (metric["key"].as_str().unwrap(), row["values"][index]["value"].clone()));
+    (row["key"].clone(), values.collect())
 }
 
 fn order(id: &str, total: f64) -> Value {
@@ -51,19 +70,21 @@ async fn latest_survey_response_counts_and_is_erased_with_its_conversation() {
         rig.post(&survey, "", json!({"answers": answers})).await.ok();
     }
     assert_eq!(rig.get(&survey, "").await.ok()["answered"], true);
-    let told = report(&rig, "agent").await;
-    let hers = &told["lines"][AIKO.to_string()];
+    let (key, row) = first_row(&rig, "report=satisfaction").await;
     assert_eq!(
-        json!([hers["satisfaction"], hers["nps_answers"], hers["nps"]]),
-        json!([1.0, 1, 100])
+        json!([key, row["csat"], row["nps_answers"], row["nps"]]),
+        json!([AIKO, 1.0, 1.0, 100.0])
     );
-    let words = json!([told["comments"][0]["comments"], told["comments"][1]["comments"]]);
-    assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
+    let comments = "conversations?report=satisfaction&metric=comments";
+    assert_eq!(
+        report(&rig, comments).await["conversations"][0]["comments"],
+        json!({"why": "quick", "comment": "kind"})
+    );
 
     rig.admin("DELETE", &format!("/v1/admin/tenants/{OWN_TENANT}/contacts/ann"), None)
         .await
         .ok();
-    assert_eq!(report(&rig, "agent").await["comments"], json!([]));
+    assert_eq!(report(&rig, comments).await["conversations"], json!([]));
     assert_eq!(rig.get(&survey, "").await.problem(), (404, "unknown_survey"));
 }
 
@@ -101,10 +122,10 @@ async fn order_counts_once_and_only_after_a_conversation() {
             counts_for
         );
     }
-    let line = &report(&rig, "queue").await["lines"][QUEUE.to_string()];
+    let (key, row) = first_row(&rig, "report=business&by=queue").await;
     assert_eq!(
-        json!([line["orders"], line["conversion"], line["revenue"]]),
-        json!([2, 1.0, {"EUR": 0.3}])
+        json!([key, row["orders"], row["conversion_rate"], row["revenue.EUR"]]),
+        json!([QUEUE, 2.0, 1.0, 0.3])
     );
     let less = rig.post("/v1/me/orders", &customer("ann"), order("A3", -0.5)).await;
     assert_eq!(less.problem().0, 422);

@@ -215,6 +215,7 @@ impl Consumer {
                         },
                         reconfigured: outdated.is_some(),
                         changes: subscriptions.changes.subscribe(),
+                        batches: self.batches.clone(),
                         stop: stop.clone(),
                     };
                     let supervised = self.clone().supervise(*sink_index, subscription);
@@ -246,6 +247,17 @@ impl Consumer {
             return found;
         };
         for (sink_index, sink) in self.sinks.iter().enumerate() {
+            if sink.is_per_tenant() {
+                let versions: Vec<u64> = tenant.resources(sink.kind(), "").map(|(_, version)| version).collect();
+                let all = ResourceId {
+                    kind: sink.kind().to_owned(),
+                    name: String::new(),
+                };
+                if !versions.is_empty() {
+                    found.push(((sink_index, all), versions));
+                }
+                continue;
+            }
             for (resource, version) in tenant.resources(sink.kind(), "") {
                 let dependencies = sink.depends_on().iter().flat_map(|kind| tenant.resources(kind, ""));
                 let versions = dependencies.map(|(_, version)| version).chain([version]).collect();

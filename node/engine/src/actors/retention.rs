@@ -10,7 +10,7 @@ use std::time::Duration;
 use cluster::shards::Lane;
 use policy::resources::RetentionRule;
 use routing::command::Command;
-use routing::ids::{ConversationId, Millis, TenantId};
+use routing::ids::{ConversationId, TenantId};
 use runtime::error::EngineError;
 
 use super::leader_context::LeaderContext;
@@ -23,9 +23,6 @@ const KEYS_DELAY: Duration = Duration::from_secs(1);
 const RULES_INTERVAL: Duration = Duration::from_secs(59);
 /// The timeout of one proposal. A failed proposal is retried on the next pass.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// The granularity of the cutoff time for purging expired conversations, in milliseconds (one hour).
-const STEP_MS: Millis = 3_600_000;
-const DAY_MS: Millis = 24 * STEP_MS;
 
 /// Initializes missing tenant encryption keys and applies retention rules. Runs immediately and then every minute,
 /// until the future is dropped.
@@ -77,7 +74,7 @@ fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             let said = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);
             let Some(Ok(said)) = said else { continue };
             let rule = said.number(&resource.resource.name);
-            let before_ms = now_ms.saturating_sub(Millis::from(said.retention_days) * DAY_MS) / STEP_MS * STEP_MS;
+            let before_ms = said.cutoff_ms(now_ms);
             // Check the newest possible conversation ID before the cutoff.
             let Some(newest_ms) = before_ms.checked_sub(1) else {
                 continue;

@@ -14,8 +14,10 @@ use tokio::sync::broadcast::error::TryRecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::effect::Effects;
+use super::feed_tail::FeedTail;
 use super::leader_context::LeaderContext;
 use crate::query::{self, FeedRecord};
+use crate::store::applied_events::EventBatch;
 
 /// All features on a node that react to events with side effects, such as webhook delivery.
 pub type Sinks = Arc<[Arc<dyn Sink>]>;
@@ -31,6 +33,11 @@ pub trait Sink: Send + Sync + 'static {
     /// subscriptions for that tenant restart.
     fn depends_on(&self) -> &'static [&'static str] {
         &[]
+    }
+
+    /// Returns whether one subscription serves all of a tenant's resources of this kind. Its resource name is empty.
+    fn is_per_tenant(&self) -> bool {
+        false
     }
 
     /// Processes events for one resource, such as a webhook, starting from its checkpoint and the current state.
@@ -70,6 +77,7 @@ pub struct Subscription {
     /// failure or a leader change.
     pub reconfigured: bool,
     pub(super) changes: broadcast::Receiver<Changes>,
+    pub(super) batches: broadcast::Sender<Arc<EventBatch>>,
     pub(super) stop: CancellationToken,
 }
 
@@ -108,6 +116,14 @@ impl Subscription {
     pub fn feed_end(&self) -> u64 {
         let state = self.leader.state.read();
         state.tenant(self.tenant).map_or(0, |tenant| tenant.feed().1)
+    }
+
+    /// Starts following the tenant's feed in memory.
+    pub fn tail(&self) -> FeedTail {
+        FeedTail {
+            tenant: self.tenant,
+            batches: self.batches.subscribe(),
+        }
     }
 
     /// Reads up to `limit` feed items after the number `after` from the local replica. If there are none, wait for

@@ -85,6 +85,12 @@ impl EventMetrics {
             Event::FirstReply { queue, after_ms, .. } => self.with(tenant, *queue, |tenant, queue| {
                 metrics::first_response(tenant, &queue.name, Duration::from_millis(*after_ms));
             }),
+            Event::SlaResult {
+                policy, metric, is_met, ..
+            } => {
+                let tenant = self.tenants.entry(tenant).or_insert_with(name);
+                metrics::sla_result(tenant, policy, metric.as_str(), *is_met);
+            }
             Event::OfferEnded {
                 outcome: OfferOutcome::Expired,
                 ..

@@ -204,7 +204,7 @@ pub(super) async fn rewrite(
                 }
             }
         }
-        Ok(builder.finish(keys))
+        Ok(builder.finish())
     };
     let segment = engine.read_local(tenant.id, build).await?;
     commit(engine, tenant, (segment, index), remove).await

@@ -314,7 +314,7 @@ async fn seal_partition(engine: &Engine, tenant: &LocalTenant, ids: Vec<Conversa
                 // A conversation whose earlier segment is damaged stays in sled, and the others go on.
                 failures.extend(builder.encode(replica, id).err());
             }
-            Ok((builder.finish(replica.keys()), rest, failures.pop()))
+            Ok((builder.finish(), rest, failures.pop()))
         };
         let (segment, remaining, failure) = engine.read_local(tenant.id, build).await?;
         if segment.is_some() {

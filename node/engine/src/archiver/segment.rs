@@ -7,7 +7,7 @@ use bytes::Bytes;
 use routing::archive::{ObjectId, ObjectKind, partition_of};
 use routing::command::Command;
 use routing::ids::ConversationId;
-use routing::keys::{Keys, Slot};
+use routing::keys::Slot;
 use runtime::Pacer;
 use runtime::error::EngineError;
 
@@ -67,10 +67,10 @@ impl SegmentBuilder {
     }
 
     /// Returns the segment, or `None` if it has no blocks.
-    pub(super) fn finish(self, keys: &Keys) -> Option<Segment> {
+    pub(super) fn finish(self) -> Option<Segment> {
         let (first, last) = (*self.blocks.first_key_value()?.0, *self.blocks.last_key_value()?.0);
         let (rule, day) = partition_of(first);
-        let summary = SegmentSummary::encode(keys, self.blocks.iter().map(|(id, block)| (*id, block)));
+        let summary = SegmentSummary::encode(self.blocks.values());
         let items = self.blocks.len() as u32;
         let mut writer = ContainerWriter::new();
         for (id, block) in self.blocks {

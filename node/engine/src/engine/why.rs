@@ -7,7 +7,7 @@ use routing::ids::{AgentId, Millis, QueueId};
 use routing::queue_manager::{FailedPredicate, WaitDiagnosis};
 use routing::state::Tenant;
 
-use crate::query::RoutingExplanation;
+use crate::query::{RoutingExplanation, WaitDetails, WaitStep};
 
 /// Explains a conversation's routing. If `waiting` is set, explains why the conversation is still waiting. Otherwise
 /// explains why its agent was chosen and, if `asked` names another agent, why that one was not.
@@ -32,20 +32,44 @@ pub(crate) fn explain_routing(
                 decided: None,
                 position: Some(not.ahead + 1),
                 removed,
+                wait: Some(Box::new(wait_details(not))),
                 summary: sentences.join(" "),
                 sentences,
             }
         }
         None => {
             let sentences = decided(tenant, view, asked);
+            let unmet = view
+                .queue
+                .zip(asked)
+                .map(|(queue, agent)| lacking(tenant, view, queue, agent));
             RoutingExplanation {
                 decided: view.explanation.clone(),
                 position: None,
-                removed: Vec::new(),
+                removed: unmet.iter().flatten().map(|failed| (failed.code(), 1)).collect(),
+                wait: None,
                 summary: sentences.first().cloned().unwrap_or_default(),
                 sentences,
             }
         }
+    }
+}
+
+fn wait_details(diagnosis: &WaitDiagnosis) -> WaitDetails {
+    let is_routable = diagnosis.withheld.is_empty() && diagnosis.awaited.is_none();
+    WaitDetails {
+        withheld: diagnosis.withheld.iter().copied().map(str::to_owned).collect(),
+        queue_closed: diagnosis.closed,
+        members: diagnosis.considered,
+        eligible: diagnosis.eligible,
+        reserved_for: diagnosis.awaited,
+        reserved_until_ms: diagnosis.awaited_until_ms,
+        next_step: diagnosis.next_step.as_ref().map(|step| WaitStep {
+            at_ms: step.at_ms,
+            tier: step.ring,
+            agents: step.more_eligible,
+        }),
+        estimate_ms: diagnosis.estimate.filter(|_| is_routable).map(|wait| wait.p50_ms),
     }
 }
 

@@ -96,6 +96,7 @@ impl From<Vec<ConversationChange>> for ConversationChanges {
                 ConversationChange::Agent(agent) => patch.agent = Some(agent),
                 ConversationChange::Priority(priority) => patch.priority = Some(priority),
                 ConversationChange::CustomerPresent(present) => patch.customer_present = Some(present),
+                ConversationChange::TagsAdded(_) => {}
                 ConversationChange::Tags(tags) => patch.tags = Some(tags.into_iter().collect()),
                 ConversationChange::Attributes(attributes) => {
                     for (name, value) in public_values(attributes) {

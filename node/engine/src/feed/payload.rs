@@ -113,6 +113,19 @@ pub enum EventPayload {
         /// The version of the resource after the change.
         version: u64,
     },
+    /// Another system posted an event to `/v1/events`. The fields are `null` if its subject has since been erased.
+    #[serde(rename = "event.received")]
+    EventReceived {
+        /// The ID of the contact that the event is about.
+        #[schema(required = true)]
+        customer: Option<String>,
+        /// The conversation that the event is about, if it names one.
+        #[schema(required = true)]
+        conversation: Option<ConversationId>,
+        /// The event in the CloudEvents JSON format, after redaction.
+        #[schema(value_type = Option<Object>, required = true)]
+        event: Value,
+    },
     /// The routing policy changed.
     #[serde(rename = "policy.changed")]
     PolicyChanged {

@@ -17,7 +17,8 @@ use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::{filter, hits};
 use crate::query::{
-    AnyOutput, AnyQuery, CountConversations, FoundContacts, IndexReport, IndexStatus, Query, Search, SearchContacts,
+    AnyOutput, AnyQuery, CountConversations, FoundContacts, IndexReport, IndexStatus, ListMeasured,
+    MeasureConversations, Query, Search, SearchContacts,
 };
 
 async fn count_documents(index: &dyn SearchIndex, tenant: TenantId) -> Option<(u64, u64)> {
@@ -58,6 +59,16 @@ impl Indexer {
             let found = self.contacts(source, tenant, request).await;
             metrics::index_query("contacts", started.elapsed());
             return found.map(SearchContacts::wrap_output);
+        }
+        if let Some(request) = MeasureConversations::from_any(query) {
+            let measured = self.measure(source, tenant, request).await;
+            metrics::index_query("reports", started.elapsed());
+            return measured.map(MeasureConversations::wrap_output);
+        }
+        if let Some(request) = ListMeasured::from_any(query) {
+            let found = self.list_measured(source, tenant, request.clone()).await;
+            metrics::index_query("reports", started.elapsed());
+            return found.map(ListMeasured::wrap_output);
         }
         let Some(request) = IndexStatus::from_any(query) else {
             return Err(EngineError::Internal("this query does not use the index".to_owned()));

@@ -131,8 +131,8 @@ impl Indexer {
             }
         }
         // Otherwise each refresh of the Resolved view would reindex every chat that has a new message.
-        let follows_messages =
-            request.sort.key == SortKey::Updated && criteria.statuses != [ConversationStatus::Resolved];
+        let follows_messages = matches!(request.sort.key, SortKey::Updated | SortKey::SlaDue)
+            && criteria.statuses != [ConversationStatus::Resolved];
         let needs_text = has_text || follows_messages || criteria.updated.is_set();
         let wanted = Coverage {
             metadata: feed,

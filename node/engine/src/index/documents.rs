@@ -13,6 +13,7 @@ use search::{Change, ContactDocument, ConversationDocument};
 use text::phone::written_forms;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::facts::FactsBuilder;
 use super::properties;
 use crate::query::customers::Profile;
 use crate::query::{Replica, involved_agents};
@@ -138,6 +139,8 @@ pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
         &view.features.tags,
         &*view.attributes,
         properties::all(view),
+        view.rating,
+        view.facts().sla,
     );
     xxh3_64(&codec::encode(&(routed, described)))
 }
@@ -157,7 +160,9 @@ pub(super) fn conversation(
     view: &ConversationView,
 ) -> Result<ConversationDocument, EngineError> {
     let mut document = ConversationDocument::new(view.conversation, view.channel.clone(), view.customer.clone());
+    let mut facts = FactsBuilder::default();
     replica.visit_transcript(view.conversation, |page| {
+        page.iter().for_each(|entry| facts.add(entry));
         document
             .text
             .extend(page.iter().filter_map(entry_text).map(Cow::into_owned));
@@ -170,8 +175,13 @@ pub(super) fn conversation(
     document.started_at_ms = view.started_at_ms;
     document.updated_at_ms = view.updated_at_ms;
     document.closed_at_ms = closed_at_ms(view);
+    document.sla_due_ms = view.sla.as_ref().and_then(|sla| sla.due_ms());
+    if let Some(facts) = facts.finish(replica, view, document.closed_at_ms)? {
+        codec::encode_into(&mut document.facts, &facts);
+    }
     document.tags = view.features.tags.iter().cloned().collect();
     document.properties = properties::all(view);
+    document.properties.extend(super::conditions::properties(view));
     document.fields = add_fields(view.attributes.iter(), &mut document.title, &mut document.text);
     document.text.extend(view.features.tags.iter().cloned());
     document.text.push(view.customer.0.clone());

@@ -11,14 +11,16 @@ use runtime::error::EngineError;
 use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
-use super::properties::{DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is};
+use super::properties::{
+    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is,
+};
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
 fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> Filter {
     Filter::Or(values.into_iter().map(filter).collect())
 }
 
-fn in_queues(queues: &QueueScope) -> Filter {
+pub(super) fn in_queues(queues: &QueueScope) -> Filter {
     match queues {
         QueueScope::All => Filter::All,
         QueueScope::Only(queues) => any(queues.iter().copied(), Filter::Queue),
@@ -71,8 +73,7 @@ fn of_team(replica: &Replica<'_>, name: &str) -> Result<Filter, EngineError> {
     ]))
 }
 
-/// Returns the filter for a contact's conversations. Merges are resolved here, so they change no conversation's
-/// document.
+/// Returns the filter for a contact's conversations. Merges are resolved here, so they apply to all of history at once.
 pub(super) fn of_contact(replica: &Replica<'_>, customer: &CustomerId) -> Result<Filter, EngineError> {
     let mut ids = vec![customer.clone()];
     if let Some(profile) = replica.query(query::Contact(customer.clone()))? {
@@ -105,6 +106,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     }
     all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));
     all.extend(criteria.mentioned.map(|agent| is(MENTIONED, agent)));
+    all.extend(criteria.sla_at_risk.map(|wanted| is(SLA_AT_RISK, wanted)));
     all.extend(criteria.spam.map(|spam| is(SPAM, spam)));
     all.extend(criteria.quarantine.map(|wanted| is(QUARANTINE, wanted)));
     all.extend(
@@ -113,6 +115,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
             .map(|min| any(min..=PRIORITY_MAX, Filter::Priority)),
     );
     all.extend(criteria.customers.clone().map(|ids| any(ids, Filter::Customer)));
+    all.extend(criteria.conditions.as_ref().map(super::conditions::filter));
     if let Some(team) = &criteria.team {
         all.push(of_team(replica, team)?);
     }

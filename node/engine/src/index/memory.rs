@@ -9,7 +9,7 @@ use runtime::error::EngineError;
 use search::{Filter, SortKey, TimeField};
 
 use super::documents::{closed_at_ms, value_text};
-use super::properties;
+use super::{conditions, properties};
 use crate::query::{AssigneeFilter, Replica, SearchCriteria, involved_agents};
 
 /// The number of conversations in memory above which the index is used instead.
@@ -83,6 +83,9 @@ pub(super) fn matches(filter: &Filter, view: &ConversationView) -> bool {
             .attributes
             .get(name)
             .is_some_and(|stored| value_text(stored) == *value),
+        Filter::Property { name, value } if name.starts_with(conditions::PREFIX) => {
+            conditions::has_property(view, name, value)
+        }
         Filter::Property { name, value } => properties::values(view, name).any(|stored| stored == value.as_str()),
         Filter::Customer(customer) => view.customer == *customer,
         Filter::Priority(priority) => view.priority == *priority,
@@ -108,6 +111,11 @@ pub(super) fn sort_value(key: SortKey, view: &ConversationView) -> u64 {
         SortKey::Updated => view.updated_at_ms,
         SortKey::Closed => closed_at_ms(view).unwrap_or(0),
         SortKey::Priority => view.priority.into(),
+        SortKey::SlaDue => view
+            .sla
+            .as_ref()
+            .and_then(|sla| sla.due_ms())
+            .unwrap_or(search::NO_DEADLINE_MS),
         SortKey::Relevance => 0,
     }
 }

@@ -11,6 +11,7 @@ pub(super) const DISPOSITION: &str = "disposition";
 pub(super) const MENTIONED: &str = "mentioned";
 pub(super) const NUMBER: &str = "number";
 pub(super) const QUARANTINE: &str = "quarantine";
+pub(super) const SLA_AT_RISK: &str = "sla_at_risk";
 pub(super) const SPAM: &str = "spam";
 pub(super) const STATUS: &str = "status";
 /// The team's name, which is empty if there is no team.
@@ -32,6 +33,7 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
         DISPOSITION => view.disposition.as_deref().map(Cow::Borrowed),
         NUMBER => Some(view.number.to_string().into()),
         QUARANTINE => flag(view.quarantine.is_some()),
+        SLA_AT_RISK => flag(view.sla.as_ref().is_some_and(|sla| sla.is_at_risk())),
         SPAM => flag(view.spam),
         STATUS => Some(view.status.as_str().into()),
         TEAM => Some(view.team.as_deref().unwrap_or_default().into()),
@@ -54,6 +56,7 @@ pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
         MENTIONED,
         NUMBER,
         QUARANTINE,
+        SLA_AT_RISK,
         SPAM,
         STATUS,
         TEAM,

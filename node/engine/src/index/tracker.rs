@@ -26,6 +26,8 @@ const FEED_PAGE: usize = 1_024;
 const FEED_PAGES_MAX: usize = 64;
 /// The number of outdated documents at which the feed is no longer read, which bounds memory.
 const PENDING_MAX: usize = 200_000;
+/// How many of the latest conversations of merged contacts are indexed again, so that reports find their repeat contacts.
+const MERGED_HISTORY_MAX: usize = 50;
 /// The delay before data that could not be read is tried again, for example while the archive is unavailable.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A read that times out delays all queries, so its retry waits for this multiple of the step's duration.
@@ -253,7 +255,13 @@ impl Tracker {
                     self.erased_contacts.push(number);
                 }
                 if let Some(contact) = event.contact {
-                    for customer in replica.related_customers(contact)? {
+                    let customers = replica.related_customers(contact)?;
+                    if event.is_merge {
+                        for id in replica.latest_conversations(&customers, MERGED_HISTORY_MAX)? {
+                            self.pending.add_conversation(id, event.number, now);
+                        }
+                    }
+                    for customer in customers {
                         self.pending.add_contact(customer, event.number);
                     }
                 }

@@ -341,6 +341,23 @@ impl CustomerRows<'_> {
         Ok(name.map(|name| Membership { id, name, source }))
     }
 
+    /// Returns the company that a contact belongs to, or will belong to once it has the address `email`.
+    pub(super) fn company_of(&self, customer: &CustomerId, email: Option<&str>) -> io::Result<Option<CustomerId>> {
+        if let Some(profile) = self.profile(customer)?
+            && (profile.company.is_some() || profile.fields.contains_key(COMPANY_ID))
+        {
+            let company = profile
+                .company
+                .filter(|company| company.source != VerificationSource::Customer);
+            return Ok(company.map(|company| company.id));
+        }
+        let Some((_, domain)) = email.and_then(|email| email.rsplit_once('@')) else {
+            return Ok(None);
+        };
+        let owners = self.owners(&Channel(COMPANY_DOMAIN.to_owned()), &domain.to_lowercase())?;
+        Ok(owners.into_iter().find(CustomerId::is_company))
+    }
+
     /// Returns whether a customer ID has ever been part of a merge. This is cheaper than building its profile.
     pub(super) fn was_merged(&self, number: CustomerNumber) -> io::Result<bool> {
         let key = |index| fact_key(self.tenant, number, index, 0);

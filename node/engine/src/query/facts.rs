@@ -99,7 +99,7 @@ impl ConversationFacts {
             if position > 0 && is_full {
                 return Ok(FactPage { facts, next: Some(id) });
             }
-            if let Some(summary) = summary(replica, id)? {
+            if let Some(summary) = conversation_summary(replica, id)? {
                 let fact = self.fact(replica, summary)?;
                 entries += fact.entries.len();
                 facts.push(fact);
@@ -137,7 +137,10 @@ impl ConversationFacts {
     }
 }
 
-fn summary(replica: &Replica<'_>, id: ConversationId) -> Result<Option<ConversationSummary>, EngineError> {
+pub(crate) fn conversation_summary(
+    replica: &Replica<'_>,
+    id: ConversationId,
+) -> Result<Option<ConversationSummary>, EngineError> {
     if let Some(summary) = replica.with_tenant(|tenant| tenant.summary(id))? {
         return Ok(Some(summary));
     }

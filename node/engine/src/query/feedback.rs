@@ -2,7 +2,7 @@
 
 use archive::container::Footer;
 use protocol::limits::PAGE_MAX;
-use routing::contacts::FeedbackKind;
+use routing::contacts::{Feedback, FeedbackKind};
 use routing::ids::ConversationId;
 use runtime::error::EngineError;
 
@@ -10,7 +10,6 @@ use super::page::{Paged, is_full, page_of};
 use super::replica::Replica;
 use super::segments::keys_from;
 use crate::store::block::SegmentSummary;
-pub use crate::store::feedback::{FeedbackRow, FeedbackScore};
 use crate::store::tables::FEEDBACK;
 
 /// A number above those of all feedback. It ends a conversation's rows, so that a page advances even without any.
@@ -20,11 +19,11 @@ const END: u64 = 1 << 63;
 pub type Position = (ConversationId, u64);
 
 /// A page of feedback rows, ordered by position. A position without a row is `None`, and an empty page marks the end.
-pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
+pub type FeedbackPage = Vec<(Position, Option<Feedback>)>;
 
-impl Paged for (Position, Option<FeedbackRow>) {
+impl Paged for (Position, Option<Feedback>) {
     fn text_bytes(&self) -> usize {
-        match self.1.as_ref().map(|heard| &heard.feedback.kind) {
+        match self.1.as_ref().map(|feedback| &feedback.kind) {
             Some(FeedbackKind::Survey { comments: words, .. }) => words.values().map(String::len).sum(),
             _ => 0,
         }
@@ -50,7 +49,7 @@ pub(super) fn page(replica: &Replica<'_>, from: Position, until: ConversationId)
             replica.conversation(id)?
         };
         for (number, feedback) in all {
-            page.push(((id, number), view.as_ref().map(|view| FeedbackRow::of(feedback, view))));
+            page.push(((id, number), view.as_ref().map(|_| feedback)));
         }
         page.push(((id, END), None));
         if is_full(&page, PAGE_MAX) {
@@ -61,7 +60,7 @@ pub(super) fn page(replica: &Replica<'_>, from: Position, until: ConversationId)
 }
 
 /// Returns the conversations in a segment that may have feedback, starting at `from`.
-pub(super) fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
+fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
     match SegmentSummary::decode(footer.metadata()) {
         Some(summary) => {
             let marked = footer

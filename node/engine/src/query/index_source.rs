@@ -21,6 +21,8 @@ pub(crate) struct StoredEvent {
     pub item: FeedItem,
     /// The contact that changed, if any.
     pub contact: Option<CustomerNumber>,
+    /// Whether that contact was merged or split.
+    pub is_merge: bool,
 }
 
 impl Replica<'_> {
@@ -34,11 +36,16 @@ impl Replica<'_> {
                 Some(FeedData::Contacted(number, ..)) if matches!(item, FeedItem::Imported { .. }) => Some(number),
                 _ => None,
             };
+            let is_merge = match data {
+                Some(FeedData::Contact(number, index, place)) => self.merge_update(number, index, place)?.is_some(),
+                _ => false,
+            };
             events.push(StoredEvent {
                 number: key.last_chunk().copied().map_or(0, u64::from_be_bytes),
                 at_ms,
                 item,
                 contact,
+                is_merge,
             });
         }
         Ok(events)

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Replica;
 use super::resources::Resource;
+use super::summary::given_name;
 use crate::reports::intraday::{IntradayBuilder, IntradayData, LongWait};
 use crate::reports::source::Source;
 use crate::reports::{Directory, ReportBuilder, ReportLine, ReportQuery, presence};
@@ -203,6 +204,7 @@ impl Intraday {
             };
             longest.push(LongWait {
                 conversation: id,
+                contact_name: given_name(&view),
                 customer: view.customer,
                 queue,
                 started_at_ms: view.started_at_ms,

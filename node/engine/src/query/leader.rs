@@ -8,6 +8,7 @@ use routing::ids::{AgentId, Channel, ConversationId, QueueId};
 use routing::settings::Classification;
 use routing::state::AdmissionPreview;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Explains how a conversation was routed, or why it is still waiting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -16,6 +17,40 @@ pub struct Explain {
     pub conversation: ConversationId,
     /// An optional agent. If set, the explanation says why the conversation was not offered to this agent.
     pub agent: Option<AgentId>,
+}
+
+/// The reasons why a conversation is still waiting, and what happens next.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WaitDetails {
+    /// The reasons why it cannot be offered to any agent: `pick_only` (agents pick this work), `held` (the customer has
+    /// disconnected), `proposed` (an offer is being made), `refused` (an offer will be retried) or `closed` (it waits
+    /// for the queue to open).
+    pub withheld: Vec<String>,
+    /// Whether the queue is outside its business hours.
+    pub queue_closed: bool,
+    /// The number of agents in the queue.
+    pub members: u32,
+    /// The number of agents who could take the conversation now.
+    pub eligible: u32,
+    /// The preferred agent for whom the conversation is reserved, if any.
+    pub reserved_for: Option<AgentId>,
+    /// The time at which that reservation ends, in Unix milliseconds.
+    pub reserved_until_ms: Option<u64>,
+    /// The next change that can make more agents eligible, if one is scheduled.
+    pub next_step: Option<WaitStep>,
+    /// The median remaining wait in milliseconds. `null` if it is unknown, or the conversation is withheld or reserved.
+    pub estimate_ms: Option<u64>,
+}
+
+/// A scheduled change that adds backup agents or relaxes the required skills.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WaitStep {
+    /// The time of the change, in Unix milliseconds.
+    pub at_ms: u64,
+    /// The tier of backup agents that becomes eligible, or `null` if skills are relaxed instead.
+    pub tier: Option<u8>,
+    /// The number of additional agents who could then take the conversation.
+    pub agents: u32,
 }
 
 /// An explanation of how a conversation was routed or why it is waiting, as returned by [`Explain`].
@@ -28,6 +63,8 @@ pub struct RoutingExplanation {
     /// The routing requirements, each with the number of agents that it rules out. If the query names an agent, lists
     /// only the requirements that this agent fails, each with a count of 1.
     pub removed: Vec<(String, u32)>,
+    /// The other facts about a waiting conversation.
+    pub wait: Option<Box<WaitDetails>>,
     /// A one-sentence summary.
     pub summary: String,
     /// The full explanation, one fact per sentence.

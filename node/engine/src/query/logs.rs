@@ -65,6 +65,7 @@ impl Paged for FeedRecord {
         };
         match (&self.item, self.update.as_ref().map(|record| &record.update)) {
             (FeedItem::Updated { changes, .. }, _) => changes.iter().map(changed).sum(),
+            (FeedItem::External(Some(event)), _) => event.json.len(),
             (_, Some(ContactUpdate::Fields(values))) => value_bytes(values),
             (_, Some(ContactUpdate::Feedback(feedback))) => match &feedback.kind {
                 FeedbackKind::Survey { comments, .. } => comments.values().map(String::len).sum(),
@@ -128,6 +129,11 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
             }
             apply_redactions(replica, *conversation, changes)?;
         }
+        FeedItem::External(event) => {
+            if let Some(FeedData::Encrypted(row)) = data {
+                *event = replica.decryptor.open(&row).map_err(internal)?;
+            }
+        }
         FeedItem::Survey { conversation } | FeedItem::Order { conversation } => {
             update = decrypt(replica, *conversation, data)?;
         }
@@ -172,6 +178,16 @@ fn apply_redactions(
         }
     }
     Ok(())
+}
+
+/// Returns the numbers of the first and the last retained audit record. The log is empty if the first is greater.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AuditRange;
+
+impl AuditRange {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<(u64, u64), EngineError> {
+        replica.with_tenant(Tenant::audit)
+    }
 }
 
 /// Returns a page of the audit log, one JSON line per record.

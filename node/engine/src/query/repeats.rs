@@ -50,7 +50,9 @@ impl Replica<'_> {
                 let (at_ms, _, data): FeedRow = read_plain(row).map_err(internal)?;
                 let (customer, from_ms, until_ms) = match data {
                     Some(FeedData::Contacted(customer, from_ms, until_ms)) => (customer, from_ms, until_ms),
-                    Some(FeedData::Contact(customer, index, place)) if self.is_merge(customer, index, place)? => {
+                    Some(FeedData::Contact(customer, index, place))
+                        if self.merge_update(customer, index, place)? == Some(true) =>
+                    {
                         (customer, at_ms.saturating_sub(window_ms), at_ms)
                     }
                     _ => continue,
@@ -73,12 +75,21 @@ impl Replica<'_> {
         })
     }
 
-    fn is_merge(&self, customer: CustomerNumber, index: u64, place: u32) -> Result<bool, EngineError> {
+    /// Returns whether a contact update merged or split contacts, or `None` if it did neither.
+    pub(super) fn merge_update(
+        &self,
+        customer: CustomerNumber,
+        index: u64,
+        place: u32,
+    ) -> Result<Option<bool>, EngineError> {
         let Some(row) = self.get(CUSTOMERS, &fact_key(self.tenant, customer, index, place))? else {
-            return Ok(false);
+            return Ok(None);
         };
         let record: Option<ContactUpdateRecord> = self.decryptor.open(&row).map_err(internal)?;
-        Ok(record.is_some_and(|record| matches!(record.update, ContactUpdate::Merge { merged: true, .. })))
+        Ok(record.and_then(|record| match record.update {
+            ContactUpdate::Merge { merged, .. } => Some(merged),
+            _ => None,
+        }))
     }
 
     /// Returns the marks of a customer's contact from `from_ms` to `until_ms`, preceded by the last one before that.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::feedback::{self, FeedbackPage, Position};
 use super::replica::Replica;
+use super::summary::given_name;
 use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
 use crate::reports::{self, LiveReport};
 
@@ -36,7 +37,13 @@ pub struct Wallboard {
 impl Wallboard {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Box<WallboardSnapshot>, EngineError> {
         let at_ms = replica.state.read().at_ms().max(self.now_ms);
-        replica.with_tenant(|tenant| Box::new(build_wallboard(tenant, at_ms, &self.scope)))
+        replica.with_tenant(|tenant| {
+            let mut board = build_wallboard(tenant, at_ms, &self.scope);
+            for waiting in &mut board.longest {
+                waiting.contact_name = tenant.conversation(waiting.conversation).as_ref().and_then(given_name);
+            }
+            Box::new(board)
+        })
     }
 }
 

@@ -1,7 +1,10 @@
 //! Queries for configuration resources.
 
+use std::collections::BTreeMap;
+
 use policy::resources::{Resource as _, RetentionRule};
 use protocol::limits::PAGE_MAX;
+use routing::automation::RuleState;
 use routing::resources::{CheckpointSlot, ResourceId, ResourceVersion};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -9,6 +12,16 @@ use serde::{Deserialize, Serialize};
 use super::page::page_read;
 use super::replica::{Replica, internal};
 use crate::store::tables::{RESOURCES, read_plain, resource_key};
+
+/// Returns the statistics of each automation rule, by name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RuleStates;
+
+impl RuleStates {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<BTreeMap<String, RuleState>, EngineError> {
+        replica.with_tenant(|tenant| tenant.automation_rules().clone())
+    }
+}
 
 /// Returns one version of a configuration resource, such as a webhook.
 #[derive(Clone, Debug, Serialize, Deserialize)]

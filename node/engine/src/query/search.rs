@@ -91,6 +91,8 @@ pub struct SearchCriteria {
     pub spam: Option<bool>,
     /// Whether the conversation is in quarantine.
     pub quarantine: Option<bool>,
+    /// Whether a running SLA clock has passed its warning threshold or its deadline.
+    pub sla_at_risk: Option<bool>,
     /// The lowest acceptable priority.
     pub priority_min: Option<u8>,
     /// The acceptable customer IDs, such as those of a company's contacts.
@@ -109,6 +111,8 @@ pub struct SearchCriteria {
     pub tags: Vec<String>,
     /// The attributes or custom fields that a conversation must all have, as (name, value).
     pub fields: Vec<(String, String)>,
+    /// Further conditions, which must be valid for a view.
+    pub conditions: Option<routing::conditions::Conditions>,
     /// The disposition code.
     pub disposition: Option<String>,
     /// Any ID of the contact. It matches the conversations of all IDs that are merged with it.
@@ -125,7 +129,10 @@ impl SearchCriteria {
     /// Returns whether no closed conversation can match, so that all matches are in memory.
     pub fn excludes_closed(&self) -> bool {
         let by_status = !self.statuses.is_empty() && !self.statuses.contains(&ConversationStatus::Resolved);
-        by_status || self.agent.is_some() || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
+        by_status
+            || self.sla_at_risk == Some(true)
+            || self.agent.is_some()
+            || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
     }
 }
 

@@ -122,6 +122,26 @@ impl Settings {
     }
 }
 
+/// Returns the IANA name of the tenant's time zone.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TimeZone;
+
+impl TimeZone {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<String, EngineError> {
+        replica.with_tenant(|tenant| tenant.routing().time_zone.clone())
+    }
+}
+
+/// Returns whether the tenant has any SLA policy.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HasSlas;
+
+impl HasSlas {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<bool, EngineError> {
+        replica.with_tenant(|tenant| !tenant.slas().is_empty())
+    }
+}
+
 /// Returns one version of the routing policy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Policy {
@@ -207,6 +227,7 @@ fn policy_versions(tenant: &Tenant) -> Vec<PolicyVersionRecord> {
         parts.extend(changed.queues.iter().map(queue));
         parts.extend(changed.calendars.iter().map(calendar));
         parts.extend(changed.rules.then(|| "rules".to_owned()));
+        parts.extend(changed.slas.then(|| "slas".to_owned()));
         parts.extend(changed.routing.then(|| "routing".to_owned()));
         PolicyVersionRecord {
             version: version.version,

@@ -96,6 +96,11 @@ impl Replica<'_> {
     }
 }
 
+/// Returns the name or address that the customer gave in a conversation, without reading their contact.
+pub(super) fn given_name(view: &ConversationView) -> Option<String> {
+    contact_name(view, None).map(one_line)
+}
+
 fn contact_name<'a>(view: &'a ConversationView, profile: Option<&'a Profile>) -> Option<&'a str> {
     let attribute = |name: &str| match view.attributes.get(name) {
         Some(Value::Text(text)) => Some(text.as_str()),
@@ -134,6 +139,11 @@ fn is_unread(view: &ConversationView, tail: &[Entry], agent: AgentId) -> bool {
 fn source(entry: &Entry) -> Option<PreviewSource> {
     match &entry.kind {
         EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => None,
+        // A note by an automation rule would hide the customer's question.
+        EntryKind::Note {
+            by: routing::command::Principal::Admin(name),
+            ..
+        } if name == routing::automation::ACTOR => None,
         EntryKind::Note { .. } | EntryKind::File { private: true, .. } => Some(PreviewSource::Note),
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => match author {
             Author::System => None,

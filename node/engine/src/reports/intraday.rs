@@ -49,6 +49,8 @@ pub struct LongWait {
     pub conversation: ConversationId,
     /// The conversation's customer.
     pub customer: CustomerId,
+    /// The name or address that the customer gave.
+    pub contact_name: Option<String>,
     /// The first queue that the conversation entered.
     pub queue: QueueId,
     /// The time at which the conversation started.

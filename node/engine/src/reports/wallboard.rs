@@ -67,6 +67,8 @@ pub struct BoardAgent {
     pub name: String,
     /// The agent's current presence.
     pub presence: Presence,
+    /// The time at which the agent entered this status, in Unix milliseconds. Reconnecting does not change it.
+    pub presence_since_ms: u64,
     /// The number of conversations that are assigned or offered to the agent.
     pub load: u32,
 }
@@ -78,6 +80,8 @@ pub struct BoardWaiting {
     pub conversation: ConversationId,
     /// The ID of the waiting customer.
     pub customer: String,
+    /// The name or address that the customer gave.
+    pub contact_name: Option<String>,
     /// The queue in which the conversation is waiting.
     pub queue: QueueId,
     /// The time that the conversation has waited so far, in milliseconds.
@@ -97,6 +101,7 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> Wa
             id: view.agent,
             name: view.settings.name.clone(),
             presence: view.presence,
+            presence_since_ms: view.presence_since_ms,
             load: view.load.into_values().map(u32::from).sum(),
         });
     }
@@ -129,6 +134,7 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> Wa
         Some(BoardWaiting {
             conversation,
             customer: view.customer.0,
+            contact_name: None,
             queue: view.queue?,
             waited_ms: at_ms.saturating_sub(since_ms),
         })

@@ -48,7 +48,7 @@ pub trait Labeler: Send + Sync {
 }
 
 /// Applies the tenant's routing rules to a new conversation. Values in `wishes` override the rules. Also embeds the
-/// number of the matching retention rule in the conversation's ID, `start.conversation`.
+/// number of the matching retention rule in the conversation's ID, `start.conversation`, and adds the company.
 ///
 /// # Errors
 /// Returns `no_queue` (422) if no queue is selected, and `too_large` (422) if there are too many queues or
@@ -60,12 +60,16 @@ pub async fn classify(
     wishes: &RoutingOverrides,
 ) -> Result<Classification, Problem> {
     let (core, classifier) = (&*state.backend, &state.classifier);
+    let (rule_set, company) = core
+        .query(tenant, query::RulesAndCompany(start.company_query()))
+        .await?;
+    start.set_company(company);
     let query::RuleSet {
         rules,
         fallback,
         retention,
         assistant,
-    } = core.query(tenant, query::Rules).await?;
+    } = rule_set;
     let labeler = assistant.as_ref().zip(state.extensions.get::<Arc<dyn Labeler>>());
     if let Some((assistant, labeler)) = labeler {
         labeler.label(state, tenant, assistant, start).await?;

@@ -99,9 +99,30 @@ impl Start {
         })
     }
 
+    /// Returns the query for the customer's company. An address that the customer typed into a form does not count.
+    pub fn company_query(&self) -> query::CompanyOf {
+        let email = match self.attributes.get("token.email") {
+            Some(routing::command::Value::Text(email)) => Some(email.as_str()),
+            _ => self.customer.email_address(),
+        };
+        query::CompanyOf {
+            customer: self.customer.clone(),
+            email: email.map(str::to_owned),
+        }
+    }
+
+    /// Records the answer to [`Self::company_query`] for conditions to test, unless staff chose a company.
+    pub fn set_company(&mut self, company: Option<CustomerId>) {
+        if let Some(company) = company {
+            let attribute = self.attributes.entry(routing::conditions::COMPANY.to_owned());
+            attribute.or_insert(routing::command::Value::Text(company.0));
+        }
+    }
+
     /// Returns the properties of the new conversation that routing rules can test.
     pub fn situation(&self) -> RuleContext<'_> {
         RuleContext {
+            message: self.message.as_ref().map(|message| message.text.as_str()),
             attributes: &self.attributes,
             tags: &self.tags,
             channel: &self.channel,

@@ -138,6 +138,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::StartOutbound(_)
         | Command::UpdateConversation { .. }
         | Command::MergeConversations { .. }
+        | Command::Automation(_)
         | Command::PutTenant { .. }
         | Command::PutQueue { .. }
         | Command::RemoveQueue { .. }

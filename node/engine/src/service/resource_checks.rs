@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use policy::resources::{
-    Bot, ChannelAccount, Flow, Integration, LlmProvider, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
+    AutomationAction, AutomationRule, Bot, ChannelAccount, Flow, Integration, LlmProvider, Macro, Resource,
+    RetentionRule, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
@@ -36,9 +37,12 @@ const DESTINATIONS: [(&str, &str); 10] = [
 /// Checks `changes` before they are proposed, while their secrets are still in plaintext.
 ///
 /// # Errors
-/// Returns `forbidden` (403), `already_exists` (409), `destination_not_allowed` or `weak_secret` (422).
+/// Returns `forbidden` (403), `already_exists` (409), `invalid_value`, `destination_not_allowed` or `weak_secret`
+/// (422). Field errors have pointers into a batch, such as `/changes/0/resource/url`.
 pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
     check_access(by, changes)?;
+    check_automation(by, changes)?;
+    check_assignees(state, by.tenant, changes).await?;
     check_destinations(state, changes)?;
     check_inbound_secrets(state, by.tenant, changes).await?;
     check_mailboxes(state, by, changes).await
@@ -51,6 +55,9 @@ fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem
         if kind == RetentionRule::KIND {
             require_all_queues(by)?;
         }
+        if kind == policy::resources::ReportSchedule::KIND && change.content.is_some() {
+            by.require(Permission::ReportsRead)?;
+        }
         // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.
         let has_destination =
             [Flow::KIND, Stream::KIND].contains(&kind) || DESTINATIONS.iter().any(|(other, _)| *other == kind);
@@ -59,6 +66,65 @@ fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem
                 "{} can send conversations to another system, so saving it also requires the `events:read` permission",
                 change.resource
             )));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the author of a rule could read and do by hand whatever the rule can.
+fn check_automation(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    use Permission::{
+        CampaignsSend, ContactsRead, ConversationsManage, ConversationsRead, ConversationsWrite, EventsRead,
+        SettingsWrite,
+    };
+    for rule in changed::<AutomationRule>(changes).into_values().flatten() {
+        require_all_queues(by)?;
+        for permission in [ConversationsRead, ConversationsWrite, ConversationsManage, ContactsRead] {
+            by.require(permission)?;
+        }
+        if matches!(rule.trigger, policy::resources::AutomationTrigger::Event { .. }) {
+            by.require(EventsRead)?;
+        }
+        if rule
+            .actions
+            .iter()
+            .any(|action| matches!(action, AutomationAction::StartConversation { .. }))
+        {
+            by.require(CampaignsSend)?;
+        }
+    }
+    // A macro's other actions are checked against the permissions of its user.
+    let mut actions = changed::<Macro>(changes)
+        .into_values()
+        .flatten()
+        .flat_map(|saved| saved.actions);
+    if actions.any(|action| matches!(action, AutomationAction::CallWebhook { .. })) {
+        by.require(SettingsWrite)?;
+    }
+    Ok(())
+}
+
+/// Checks that macros and enabled rules assign only to existing agents. A rule whose agent was deleted can be disabled.
+async fn check_assignees(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for (index, change) in changes.iter().enumerate() {
+        let one = std::slice::from_ref(change);
+        let mut actions = Vec::new();
+        if let Some((_, Some(rule))) = changed::<AutomationRule>(one).pop_first()
+            && rule.enabled
+        {
+            actions = rule.actions;
+        }
+        if let Some((_, Some(saved))) = changed::<Macro>(one).pop_first() {
+            actions = saved.actions;
+        }
+        for (position, action) in actions.into_iter().enumerate() {
+            if let AutomationAction::AssignAgent { agent } = action
+                && state.query(tenant, crate::query::Agent(agent)).await?.is_none()
+            {
+                let pointer = format!("/changes/{index}/resource/actions/{position}/agent");
+                let detail = format!("the agent that {} assigns to was not found", change.resource);
+                return Err(Problem::invalid("invalid_value", pointer, detail));
+            }
         }
     }
     Ok(())
@@ -95,22 +161,34 @@ async fn resulting<T: Resource>(
         .collect())
 }
 
+/// Marks `field`, a JSON pointer into the resource `kind`/`name`, as the cause of a problem.
+fn locate(problem: Problem, changes: &[ResourceChange], kind: &str, name: &str, field: &str) -> Problem {
+    let is_match = |change: &ResourceChange| change.resource.kind == kind && change.resource.name == name;
+    match changes.iter().position(is_match) {
+        Some(index) => problem.at(format!("/changes/{index}/resource{field}")),
+        None => problem,
+    }
+}
+
 /// Rejects private IP addresses early, for a clear error. The check that protects the node runs on every connection.
 fn check_destinations(state: &AppState, changes: &[ResourceChange]) -> Result<(), Problem> {
     for change in changes {
         let Some(content) = &change.content else { continue };
-        for (_, pointer) in DESTINATIONS.iter().filter(|(kind, _)| change.resource.kind == *kind) {
+        for (kind, pointer) in DESTINATIONS.iter().filter(|(kind, _)| change.resource.kind == *kind) {
             let body: Value = serde_json::from_str(&content.body).unwrap_or_default();
             let url = body.pointer(pointer).and_then(Value::as_str).and_then(fixed_url);
             state.egress.check_url(url.unwrap_or_default()).map_err(|error| {
-                Problem::unprocessable("destination_not_allowed", format!("{}: {error}", change.resource))
+                let problem =
+                    Problem::unprocessable("destination_not_allowed", format!("{}: {error}", change.resource));
+                locate(problem, changes, kind, &change.resource.name, pointer)
             })?;
         }
     }
     for (name, stream) in changed::<Stream>(changes) {
         for server in stream.into_iter().flat_map(|stream| stream.servers) {
             state.egress.check_url(&format!("tcp://{server}")).map_err(|error| {
-                Problem::unprocessable("destination_not_allowed", format!("stream `{name}`: {error}"))
+                let problem = Problem::unprocessable("destination_not_allowed", format!("stream `{name}`: {error}"));
+                locate(problem, changes, Stream::KIND, &name, "/servers")
             })?;
         }
     }
@@ -171,7 +249,8 @@ async fn check_inbound_secrets(state: &AppState, tenant: TenantId, changes: &[Re
         let weakness = value.and_then(|value| check_inbound_secret(&value.value).err());
         if let Some(weakness) = weakness.filter(|weakness| !may_be_short || *weakness == WeakSecret::Placeholder) {
             let detail = format!("the secret `{secret}` cannot authenticate requests to {kind} `{name}`: {weakness}");
-            return Err(Problem::unprocessable("weak_secret", detail));
+            let problem = Problem::unprocessable("weak_secret", detail);
+            return Err(locate(problem, changes, Secret::KIND, &secret, "/value"));
         }
     }
     Ok(())

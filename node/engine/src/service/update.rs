@@ -48,9 +48,41 @@ pub async fn update_conversation(
     if update.if_unassigned && is_taken_by_colleague(identity, &view) && view.assignee != update.assignee.flatten() {
         return Err(EngineError::Rejected(Rejection::AlreadyAssigned).into());
     }
-    permit_on(identity, Action::Update, &view).or_else(|_| permit_on(identity, narrow, &view))?;
-    let supervising = identity.has_authority_over(Action::Update, &view) || identity.has_authority_over(narrow, &view);
+    let supervising = authorize_update(identity, &view, &update)?;
+    let command = Command::UpdateConversation {
+        conversation,
+        editor: Editor {
+            by: identity.principal(),
+            supervising,
+        },
+        update: Box::new(validate_update(state, tenant, update).await?),
+    };
+    commit(state, identity, key, conversation, command).await
+}
 
+/// Checks that the caller may make `update`, and returns whether they may also do so in another agent's conversation.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) or `forbidden` (403).
+pub fn authorize_update(
+    identity: &Identity,
+    view: &ConversationView,
+    update: &ConversationUpdate,
+) -> Result<bool, Problem> {
+    let narrow = narrowest_action(identity, update);
+    permit_on(identity, Action::Update, view).or_else(|_| permit_on(identity, narrow, view))?;
+    Ok(identity.has_authority_over(Action::Update, view) || identity.has_authority_over(narrow, view))
+}
+
+/// Converts `update` to its form in a command. It does not check access.
+///
+/// # Errors
+/// Fails if a value is invalid, a tag or field is not defined, or a query fails.
+pub async fn validate_update(
+    state: &AppState,
+    tenant: TenantId,
+    update: ConversationUpdate,
+) -> Result<Update, Problem> {
     let status = status_change(&update)?;
     let mut attributes = field_attributes(state, tenant, update.fields).await?;
     if let Some(subject) = update.subject {
@@ -65,27 +97,19 @@ pub async fn update_conversation(
         attributes.insert(SUBJECT.to_owned(), subject.map(Value::Text));
     }
     let add_tags = validate_tags(state, tenant, update.add_tags, "/add_tags").await?;
-    let command = Command::UpdateConversation {
-        conversation,
-        editor: Editor {
-            by: identity.principal(),
-            supervising,
-        },
-        update: Box::new(Update {
-            status,
-            assignee: update.assignee,
-            if_unassigned: update.if_unassigned,
-            team: update.team,
-            queue: update.queue,
-            priority: update.priority,
-            add_tags,
-            remove_tags: update.remove_tags.into_iter().collect(),
-            attributes,
-            spam: update.spam,
-            disposition: update.disposition,
-        }),
-    };
-    commit(state, identity, key, conversation, command).await
+    Ok(Update {
+        status,
+        assignee: update.assignee,
+        if_unassigned: update.if_unassigned,
+        team: update.team,
+        queue: update.queue,
+        priority: update.priority,
+        add_tags,
+        remove_tags: update.remove_tags.into_iter().collect(),
+        attributes,
+        spam: update.spam,
+        disposition: update.disposition,
+    })
 }
 
 /// Merges `source` into `conversation` and returns the latter.

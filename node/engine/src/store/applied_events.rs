@@ -16,6 +16,8 @@ pub struct EventBatch {
     pub index: u64,
     /// The events that applying the entry produced, in order.
     pub events: Vec<TenantEvent>,
+    /// The number of the newest feed item after the entry, for each tenant that had a command in it.
+    pub feed_ends: Vec<(TenantId, u64)>,
     /// The tenant that requested this batch as a marker, or `None` for an ordinary batch. A marker has no events. It
     /// tells the tenant's queue manager that all earlier events have been delivered.
     pub mark: Option<TenantId>,
@@ -58,7 +60,7 @@ impl EventFeed {
     /// Queues the events of log entry `index` if the feed is open. Call this while holding the routing state's lock.
     ///
     /// If the queue is full, all pending batches are dropped and the reader receives [`EventFeedUpdate::StartAgain`].
-    pub fn publish(&self, index: u64, events: Vec<TenantEvent>) {
+    pub fn publish(&self, index: u64, events: Vec<TenantEvent>, feed_ends: Vec<(TenantId, u64)>) {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
         if !pending.open || events.is_empty() {
@@ -72,6 +74,7 @@ impl EventFeed {
             pending.batches.push_back(Arc::new(EventBatch {
                 index,
                 events,
+                feed_ends,
                 mark: None,
             }));
         }
@@ -88,6 +91,7 @@ impl EventFeed {
             pending.batches.push_back(Arc::new(EventBatch {
                 index,
                 events: Vec::new(),
+                feed_ends: Vec::new(),
                 mark: Some(tenant),
             }));
         }
@@ -184,14 +188,14 @@ mod tests {
     #[tokio::test]
     async fn overflow_requests_a_restart_and_then_resumes() {
         let feed = EventFeed::default();
-        feed.publish(1, events());
+        feed.publish(1, events(), Vec::new());
         feed.open();
         for index in 2..(EVENTS_PENDING_MAX as u64 + 10) {
-            feed.publish(index, events());
+            feed.publish(index, events(), Vec::new());
         }
         assert!(matches!(feed.take().await, EventFeedUpdate::StartAgain));
         let next = feed.last_index() + 1;
-        feed.publish(next, events());
+        feed.publish(next, events(), Vec::new());
         match feed.take().await {
             EventFeedUpdate::Batches(batches) => assert_eq!(batches[0].index, next),
             EventFeedUpdate::StartAgain => panic!("the feed should resume after the restart"),

@@ -17,9 +17,7 @@ use routing::ids::{ConversationId, Millis, Seq};
 use routing::keys::{KeyPath, Keys, Seed, Slot};
 use serde::{Deserialize, Serialize};
 
-use super::feedback::FeedbackScore;
-
-/// The formats of a block. They differ only in telling [`SegmentSummary`] which blocks it must decrypt.
+/// The formats of a block. They differ only in telling [`SegmentSummary`] which blocks have feedback.
 const WITHOUT_FEEDBACK: u8 = 1;
 const WITH_FEEDBACK: u8 = 2;
 /// The slot in the header of a block that was written before its tenant had keys.
@@ -150,59 +148,30 @@ impl ArchivedConversation {
     }
 }
 
-/// The metadata in a segment's footer, which lets reports on feedback skip the segment's blocks.
-///
-/// ```text
-///   tag, length of the bits (4 bytes), bits, scores
-/// ```
-///
-/// There is one bit for each block, in the order of their keys, that tells whether the conversation has feedback. The
-/// scores are encrypted with the tenant's log key, because a key per conversation would cost as much as reading its
-/// block. Those of an erased conversation therefore remain until the segment is rewritten, and readers must skip them.
+/// The metadata in a segment's footer: a tag, and then one bit for each block, in the order of their keys, that tells
+/// whether the conversation has feedback.
 pub struct SegmentSummary<'a> {
     bits: &'a [u8],
-    scores: &'a [u8],
 }
 
 impl<'a> SegmentSummary<'a> {
-    const TAG: &'static [u8] = b"F2";
+    const TAG: &'static [u8] = b"F3";
 
     /// Returns the metadata for a segment with these blocks, which must be in ascending order of conversation ID.
-    pub fn encode<B: AsRef<[u8]>>(keys: &Keys, blocks: impl IntoIterator<Item = (ConversationId, B)>) -> Vec<u8> {
-        let (mut bits, mut scores, mut is_complete) = (Vec::new(), Vec::new(), true);
-        for (position, (id, block)) in blocks.into_iter().enumerate() {
+    pub fn encode<B: AsRef<[u8]>>(blocks: impl IntoIterator<Item = B>) -> Vec<u8> {
+        let mut bits = Vec::new();
+        for (position, block) in blocks.into_iter().enumerate() {
             bits.resize(position / 8 + 1, 0_u8);
-            if block.as_ref().first() == Some(&WITHOUT_FEEDBACK) {
-                continue;
-            }
-            bits[position / 8] |= 1 << (position % 8);
-            match ArchivedConversation::decode(keys, id, block.as_ref()) {
-                Ok(Some(ArchivedConversation { closed, feedback, .. })) => {
-                    scores.extend(feedback.into_iter().map(|one| FeedbackScore::of(one, &closed.view)));
-                }
-                _ => is_complete = false,
+            if block.as_ref().first() != Some(&WITHOUT_FEEDBACK) {
+                bits[position / 8] |= 1 << (position % 8);
             }
         }
-        let length = (bits.len() as u32).to_le_bytes();
-        let mut metadata = [Self::TAG, length.as_slice(), bits.as_slice()].concat();
-        if is_complete {
-            let key = keys.log_key().unwrap_or_default();
-            metadata.extend(archive::block::encode(&key, Self::TAG, &codec::encode(&scores)));
-        }
-        metadata
+        [Self::TAG, bits.as_slice()].concat()
     }
 
     /// Reads a footer's metadata. Returns `None` if it is not a summary.
     pub fn decode(metadata: &'a [u8]) -> Option<Self> {
-        let (length, rest) = metadata.strip_prefix(Self::TAG)?.split_first_chunk::<4>()?;
-        let (bits, scores) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        Some(Self { bits, scores })
-    }
-
-    /// Returns the segment's feedback, ordered by conversation, or `None` if it can only be read from the blocks.
-    pub fn scores(&self, keys: &Keys) -> Option<Vec<FeedbackScore>> {
-        let scores = archive::block::decode(&keys.log_key().unwrap_or_default(), Self::TAG, self.scores).ok()?;
-        codec::decode(&scores, scores.len()).ok()
+        metadata.strip_prefix(Self::TAG).map(|bits| Self { bits })
     }
 
     /// Returns whether the block at `position` among the segment's sorted keys has feedback.

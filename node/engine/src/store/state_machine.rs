@@ -106,14 +106,16 @@ impl StateMachine for ShardStateMachine {
             results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
             command.match_contents(&events, first, &mut contents);
         }
+        let mut feed_ends = Vec::with_capacity(commands.len());
         for (id, count) in commands {
             if let Some(tenant) = state.tenant(id) {
                 runtime::metrics::tenant_commands(tenant.name(), count);
+                feed_ends.push((id, tenant.feed().1));
             }
         }
         let rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
         // Publish under the lock, so that a reader of the state at an index receives every later event.
-        self.feed.publish(batch.index, events);
+        self.feed.publish(batch.index, events, feed_ends);
         if decoded
             .iter()
             .flatten()
@@ -562,6 +564,14 @@ impl RowWriter<'_> {
             }
             (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(ConversationChange::is_personal) => {
                 self.encrypt(tenant, KeyPath::conversation(*conversation), &std::mem::take(changes))
+            }
+            (FeedItem::External(event), _) => {
+                let event = event.take()?;
+                let key = match event.conversation {
+                    Some(conversation) => KeyPath::conversation(conversation),
+                    None => KeyPath::customer(self.state.tenant(tenant)?.keys().customer(&event.customer)),
+                };
+                self.encrypt(tenant, key, &event)
             }
             (FeedItem::Survey { conversation } | FeedItem::Order { conversation }, Event::Customer(fact)) => {
                 self.encrypt(tenant, KeyPath::conversation(*conversation), fact)

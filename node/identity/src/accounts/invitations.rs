@@ -19,7 +19,7 @@ use engine::{AppState, Reply, query};
 use policy::settings::AgentBody;
 use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
-use routing::ids::{AgentId, TenantId};
+use routing::ids::{AgentId, QueueId, TenantId};
 use routing::limits::NAME_MAX_BYTES;
 use routing::roles::OWNER;
 use routing::settings::AgentSettings;
@@ -30,6 +30,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::defaults;
 use super::login::{counted, start_session};
 use super::mail::{AccountEmailLanguage, Email, Template};
 use super::service::{
@@ -125,6 +126,9 @@ struct InvitationRequest {
     role: Option<String>,
     /// The names of the person's teams.
     teams: Option<BTreeSet<String>>,
+    /// Queues to add the person to. They receive conversations only from their queues.
+    #[serde(default)]
+    queues: Vec<QueueId>,
     /// An existing agent to give an account. Omitted fields keep the agent's current values.
     agent: Option<AgentId>,
     /// Whether to send the link by email. By default, it is sent if the node has a mail server.
@@ -195,12 +199,15 @@ async fn create_invitation(
         .as_deref()
         .cloned()
         .unwrap_or_else(|| AgentBody::default().into());
-    let settings = AgentSettings {
+    let mut settings = AgentSettings {
         name: body.name.unwrap_or(current.name),
         role: body.role.unwrap_or(current.role),
         teams: body.teams.unwrap_or(current.teams),
         ..current
     };
+    for queue in body.queues {
+        settings.queues.entry(queue).or_default();
+    }
     if before.as_deref() != Some(&settings) {
         let _receipt = state
             .submit(&by, RequestKey::own(), Command::PutAgent { agent, settings })
@@ -444,9 +451,15 @@ struct InvitationAcceptance {
     /// A new name for the workspace. Ignored if the invitation has an email address.
     #[schema(min_length = 1, max_length = 64)]
     workspace: Option<String>,
+    /// The IANA time zone for a new workspace. Ignored if it is unknown, or if the invitation has an email address.
+    #[schema(example = "Asia/Tokyo")]
+    time_zone: Option<String>,
 }
 
 /// Accepts an invitation, sets the password and signs in.
+///
+/// If the first owner joins a workspace that has no queue, this also creates the default queue `Support` and the chat
+/// widget `website`.
 ///
 /// # Errors
 /// Returns 401 `token_invalid` if the invitation is not valid, 422 `weak_password` if the password is too weak, and 409
@@ -477,6 +490,7 @@ async fn accept(state: &AppState, request: &Parts, body: &InvitationAcceptance) 
     if is_setup {
         // This comes first, so that the link still works if a name is refused.
         apply_names(state, tenant, agent, body).await?;
+        Box::pin(defaults::create(state, tenant, agent, body.time_zone.as_deref())).await?;
     }
     state.audit_change(&identity, "accept_invitation", agent).await?;
     let activate = |account: &mut Account| {

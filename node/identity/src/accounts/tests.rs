@@ -198,6 +198,43 @@ async fn a_setup_link_is_issued_only_until_an_owner_has_joined() {
     let path = workspace(&format!("agents/{}", link["agent"].as_str().unwrap()));
     let owner = node.admin("GET", &path, None).await.ok();
     assert_eq!(owner["settings"]["capacity"]["total"], 3);
+    assert_eq!(
+        owner["settings"]["queues"],
+        json!([]),
+        "a configured workspace gets no defaults"
+    );
+}
+
+#[tokio::test]
+async fn setup_gives_an_empty_workspace_a_queue_and_a_widget() {
+    let node = node_with(&MailSettings::default()).await;
+    let tenant = format!("/v1/admin/tenants/{}", routing::ids::TenantId(77));
+    node.admin("PUT", &tenant, Some(json!({"name": "Empty"}))).await.ok();
+    let read = async |path: &str| node.admin("GET", &format!("{tenant}/{path}"), None).await.ok();
+    let add = async |body: Value| {
+        node.admin("POST", &format!("{tenant}/invitations"), Some(body))
+            .await
+            .ok()
+    };
+    let link = add(json!({"name": "Owner", "role": "owner"})).await;
+    let mut body = json!({"token": token_in(&link), "password": PASSWORD, "email": EMAIL, "workspace": "Tea Shop"});
+    body["time_zone"] = json!("Asia/Tokyo");
+    anonymous(&node, "/v1/invitations/accept", body).await.ok();
+
+    assert_eq!(read("policy").await["policy"]["routing"]["time_zone"], "Asia/Tokyo");
+    let widget = read("resources/widget/website").await;
+    assert_eq!(widget["resource"]["origins"], json!([PUBLIC_URL]));
+    assert_eq!(widget["resource"]["title"]["en"], "Tea Shop");
+    let queues = json!([read("queues").await["queues"][0]["id"]]);
+    assert_eq!(read("rules").await["fallback"]["queues"], queues);
+    add(json!({"name": "Mia", "email": "mia@example.org", "queues": queues})).await;
+    let (agents, accounts) = (read("agents").await, read("accounts").await);
+    for index in 0..2 {
+        let (agent, account) = (&agents["agents"][index], &accounts["accounts"][index]);
+        assert_eq!(agent["settings"]["queues"], queues);
+        assert_eq!(account["has_password"], agent["id"] == link["agent"]);
+    }
+    assert_eq!(accounts["can_send_email"], false);
 }
 
 #[tokio::test]
@@ -500,7 +537,7 @@ async fn an_administrator_sees_how_a_person_signs_in_and_no_secrets() {
     assert!(shown["last_sign_in_at_ms"].take().is_u64());
     let expected = json!({
         "email": EMAIL, "has_password": true, "totp_enabled": true, "passkey_count": 0, "sso": false,
-        "invitation_expires_at_ms": null, "last_sign_in_at_ms": null,
+        "invitation_expires_at_ms": null, "last_sign_in_at_ms": null, "agent": AIKO, "disabled": false,
     });
     assert_eq!(shown, expected);
 

@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn return_to_stays_on_this_site() {
-        assert!(is_local_path("/console?page=agents#top"));
+        assert!(is_local_path("/live?status=away#top"));
         for other in [
             "",
             "https://example.net",

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
-use engine::http::input::{JsonBody, PathParams, unknown_tenant};
+use engine::http::input::{JsonBody, PathParams, QueryParams, unknown_tenant};
 use engine::metadata::accounts::{AccountCommand, SignInMethod};
 use engine::metadata::{MetadataCommand, SsoConfig};
 use engine::service::members::check_can_manage;
@@ -14,6 +14,8 @@ use protocol::login::Login;
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use runtime::secrets::hash_token;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -21,6 +23,7 @@ use utoipa_axum::routes;
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, put, remove))
+        .routes(routes!(get_login_status))
         .routes(routes!(unlink))
 }
 
@@ -59,6 +62,101 @@ async fn get(
     }))
 }
 
+/// The addresses to register with an identity provider, and which secrets are stored.
+#[derive(Serialize, ToSchema)]
+struct SsoStatus {
+    /// The redirect URI to register with the provider.
+    redirect_uri: String,
+    /// The URL that starts single sign-on for this workspace.
+    sign_in_url: String,
+    /// The base URL of the workspace's SCIM API.
+    scim_url: String,
+    /// Whether single sign-on is configured.
+    configured: bool,
+    /// Whether a client secret is stored.
+    has_client_secret: bool,
+    /// Whether a SCIM token is stored.
+    has_scim_token: bool,
+}
+
+/// Returns the addresses that an identity provider needs, and which secrets are stored.
+///
+/// # Errors
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/login/status", tag = "tenants",
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
+    responses((status = 200, body = SsoStatus)),
+    extensions(("x-permission" = json!("security:write")))
+)]
+async fn get_login_status(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<SsoStatus> {
+    state.backend.refresh_metadata().await?;
+    let metadata = state.backend.metadata();
+    if !metadata.tenants.contains_key(&tenant) {
+        return Err(unknown_tenant());
+    }
+    let login = metadata.logins.get(&tenant).map(|config| &config.settings);
+    let base = &state.public_url;
+    Ok(axum::Json(SsoStatus {
+        redirect_uri: format!("{base}/v1/login/callback"),
+        sign_in_url: format!("{base}/v1/login?workspace={tenant}"),
+        scim_url: format!("{base}/scim/v2/{tenant}"),
+        configured: login.is_some(),
+        has_client_secret: login.is_some_and(|login| login.client_secret.is_some()),
+        has_scim_token: login.is_some_and(|login| login.scim_token.is_some()),
+    }))
+}
+
+/// The stored secrets to keep when the body omits them. By default, an omitted secret is removed.
+#[derive(Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, default)]
+struct KeptSecrets {
+    /// Whether to keep the client secret. The issuer must stay the same.
+    keep_client_secret: bool,
+    /// Whether to keep the SCIM token. This is refused if the token would gain permissions from the caller.
+    keep_scim_token: bool,
+}
+
+impl KeptSecrets {
+    /// Copies the secrets to keep into `login`, in their stored form.
+    async fn apply(
+        &self,
+        state: &AppState,
+        author: &Identity,
+        previous: &SsoConfig,
+        login: &mut Login,
+    ) -> Result<(), Problem> {
+        let stored = &previous.settings;
+        if self.keep_client_secret && login.client_secret.is_none() && stored.client_secret.is_some() {
+            // The secret is sent to the issuer, so a new issuer could be used to read it.
+            if stored.issuer != login.issuer {
+                let detail = "enter the client secret again when you change the issuer";
+                return Err(Problem::invalid("invalid", "/client_secret", detail));
+            }
+            login.client_secret.clone_from(&stored.client_secret);
+        }
+        if self.keep_scim_token && login.scim_token.is_none() && stored.scim_token.is_some() {
+            // The previous author may still know the token.
+            let current = crate::author::delegate(state, author.tenant, previous, "scim").await?;
+            if !author
+                .permissions
+                .without(Permission::WorkspaceOwn)
+                .is_subset(current.permissions)
+            {
+                let detail = "replace the SCIM token, because its author has left or has fewer permissions than you";
+                return Err(Problem::invalid("invalid", "/scim_token", detail));
+            }
+            login.scim_token.clone_from(&stored.scim_token);
+        }
+        Ok(())
+    }
+}
+
 /// Configures single sign-on (SSO) with an OpenID Connect provider.
 ///
 /// Staff then sign in at `/v1/login?workspace=…`. Register `/v1/login/callback` under `auth.public_url` as the redirect
@@ -70,7 +168,7 @@ async fn get(
 /// does not exist, and 422 `invalid` if a setting is invalid.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
-    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), KeptSecrets),
     responses((status = 204)),
     extensions(("x-permission" = json!("security:write")))
 )]
@@ -78,8 +176,11 @@ async fn put(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
+    QueryParams(kept): QueryParams<KeptSecrets>,
     JsonBody(mut login): JsonBody<Login>,
 ) -> Result<StatusCode, Problem> {
+    // A stale copy could restore a secret that was just replaced.
+    state.backend.refresh_metadata().await?;
     let directory = state.backend.metadata();
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
@@ -88,13 +189,16 @@ async fn put(
         return Err(Problem::invalid("invalid", format!("/{field}"), why));
     }
     let author = admin.within(tenant);
-    check_grants(&state, &author, &login).await?;
-    state.audit_change(&author, "put_login", &login.issuer).await?;
     if let Some(secret) = &mut login.client_secret {
         *secret = state.seal(tenant, secret).await?;
     }
     login.scim_token = login.scim_token.as_deref().map(hash_token);
     let previous = directory.logins.get(&tenant);
+    if let Some(previous) = previous {
+        kept.apply(&state, &author, previous, &mut login).await?;
+    }
+    check_grants(&state, &author, &login).await?;
+    state.audit_change(&author, "put_login", &login.issuer).await?;
     let is_new_issuer = previous.is_some_and(|previous| previous.settings.issuer != login.issuer);
     let login = Some(SsoConfig::new(
         login,

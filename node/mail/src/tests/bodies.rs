@@ -151,3 +151,11 @@ fn email_beyond_the_limits_is_an_error() {
     }
     assert_eq!(crate::parse(b"\r\n"), Err(ParseError::Empty));
 }
+
+#[test]
+fn the_charset_of_a_file_is_detected() {
+    for encoding in [encoding_rs::UTF_8, encoding_rs::SHIFT_JIS, encoding_rs::ISO_2022_JP] {
+        let content = encoding.encode("品名,数量\nお茶の詰め合わせ,2\n").0;
+        assert_eq!(crate::detect_charset(&content), encoding.name());
+    }
+}

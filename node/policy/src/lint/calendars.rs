@@ -15,7 +15,10 @@ const HOLIDAYS_AHEAD_DAYS: i64 = 60;
 impl Linter<'_> {
     pub(super) fn calendars(&mut self, now_ms: Millis) {
         let policy = self.policy;
-        let used = |id| policy.queues.values().any(|queue| queue.calendar == Some(id));
+        let used = |id| {
+            policy.queues.values().any(|queue| queue.calendar == Some(id))
+                || policy.slas.iter().any(|sla| sla.calendar == Some(id))
+        };
         for (id, calendar) in &policy.calendars {
             let at = |key| spot(FindingSubject::Calendar(*id), key);
             let wrong = check(&calendar.settings);
@@ -34,7 +37,7 @@ impl Linter<'_> {
                 self.lost_minutes(*id, &calendar.settings);
             }
             if !used(*id) {
-                self.warning("calendar_unused", at(""), "no queue uses this calendar");
+                self.warning("calendar_unused", at(""), "no queue or SLA policy uses this calendar");
             }
             let dates = calendar
                 .settings

@@ -24,6 +24,7 @@ pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> 
     for (at, (name, account)) in receiving {
         let channel = Channel(account.channel.clone());
         let situation = RuleContext {
+            message: None,
             attributes: &BTreeMap::new(),
             tags: &Default::default(),
             channel: &channel,

@@ -7,6 +7,7 @@ use routing::settings::{
 };
 
 use super::{FindingSubject, Linter, spot, step};
+use crate::toml_input::format_duration;
 
 impl Linter<'_> {
     pub(super) fn queues(&mut self) {
@@ -26,8 +27,8 @@ impl Linter<'_> {
     fn times(&mut self, id: QueueId, s: &QueueSettings) {
         let at = |key| spot(FindingSubject::Queue(id), key);
         if s.sla_threshold_ms > 0 && s.offer_timeout_ms > s.sla_threshold_ms && !s.auto_accept {
-            let (offer, target) = (s.offer_timeout_ms, s.sla_threshold_ms);
-            let why = format!("the offer timeout ({offer} ms) exceeds the SLA threshold ({target} ms)");
+            let (offer, target) = (format_duration(s.offer_timeout_ms), format_duration(s.sla_threshold_ms));
+            let why = format!("the offer timeout ({offer}) exceeds the SLA threshold ({target})");
             self.warning("offer_timeout_beyond_target", at("offer_timeout"), why);
         }
         if let ReturnWhenFull::WaitForAssigneeMs(wait_ms) = s.return_when_full
@@ -35,8 +36,9 @@ impl Linter<'_> {
             && wait_ms > s.wait_max_ms
         {
             let why = format!(
-                "the wait for the assignee ({wait_ms} ms) exceeds the queue's `wait_max` ({} ms)",
-                s.wait_max_ms
+                "the wait for the assignee ({}) exceeds the queue's `wait_max` ({})",
+                format_duration(wait_ms),
+                format_duration(s.wait_max_ms)
             );
             self.warning("return_wait_beyond_wait_max", at("return_wait"), why);
         }
@@ -70,10 +72,8 @@ impl Linter<'_> {
         }
         let Some((gone_ms, how)) = gone else { return };
         let why = |ms: u64| {
-            format!(
-                "the step at {ms} ms is never reached, because at {gone_ms} ms an escalation \
-            {how} the conversation"
-            )
+            let (due, gone) = (format_duration(ms), format_duration(gone_ms));
+            format!("the step at {due} is never reached, because at {gone} an escalation {how} the conversation")
         };
         for (at, one) in s.escalations.iter().enumerate() {
             if let EscalateWhen::WaitedMs(ms) = one.when

@@ -1,20 +1,29 @@
 //! Lints for routing rules, including rules that split traffic by weight, and for the fallback that applies when no
 //! rule matches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use routing::ids::{QueueId, SkillName};
 use routing::settings::{Classification, EscalateAction, Requirement};
 
 use super::{FindingSubject, Linter, spot};
-use crate::rules::{check_all, constant, fallback_of};
+use crate::rules::{RuleError, check_all, constant, fallback_of};
+use crate::toml_input::format_duration;
 
 impl Linter<'_> {
     pub(super) fn rules(&mut self) {
         let policy = self.policy;
         for (rule, error) in check_all(&policy.rules, policy.fallback.as_ref()) {
             let at = match rule {
-                Some(at) => spot(FindingSubject::Rule(at, None), "when"),
+                Some(at) => {
+                    let key = match error {
+                        RuleError::Condition(_) => "conditions",
+                        RuleError::DuplicateName(_) => "name",
+                        RuleError::NoParts | RuleError::NoQueue(_) => "parts",
+                        _ => "when",
+                    };
+                    spot(FindingSubject::Rule(at, None), key)
+                }
                 None => spot(FindingSubject::Fallback, ""),
             };
             self.error("rule_invalid", at, error.to_string());
@@ -37,7 +46,7 @@ impl Linter<'_> {
         match &fallback_of(policy) {
             Some(given) => self.classification(FindingSubject::Fallback, given),
             None => {
-                let catches_all = policy.rules.iter().any(|rule| constant(&rule.when) == Some(true));
+                let catches_all = policy.rules.iter().any(|rule| constant(rule) == Some(true));
                 if !catches_all {
                     let why =
                         "no fallback or catch-all rule is defined, so conversations that match no rule are rejected";
@@ -50,21 +59,25 @@ impl Linter<'_> {
 
     fn shadows(&mut self) {
         let mut always: Option<&str> = None;
-        let mut seen: BTreeMap<&str, &str> = BTreeMap::new();
-        for (at, rule) in self.policy.rules.iter().enumerate() {
-            let here = spot(FindingSubject::Rule(at, None), "when");
+        let policy = self.policy;
+        for (at, rule) in policy.rules.iter().enumerate() {
+            let key = if rule.when.is_empty() { "conditions" } else { "when" };
+            let here = spot(FindingSubject::Rule(at, None), key);
             if let Some(earlier) = always {
                 let why = format!("this rule is never evaluated because the earlier rule `{earlier}` always matches");
                 self.warning("rule_shadowed", here, why);
                 continue;
             }
-            if let Some(earlier) = seen.insert(rule.when.trim(), &rule.name) {
+            let mut before = policy.rules[..at].iter();
+            let same =
+                before.find(|other| other.conditions == rule.conditions && other.when.trim() == rule.when.trim());
+            if let Some(earlier) = same.map(|other| &other.name) {
                 let why =
                     format!("this rule never applies because the earlier rule `{earlier}` has the same condition");
                 self.warning("rule_shadowed", here, why);
                 continue;
             }
-            match constant(&rule.when) {
+            match constant(rule) {
                 Some(true) => always = Some(&rule.name),
                 Some(false) => self.warning("rule_never", here, "the rule's condition is always false"),
                 None => {}
@@ -109,8 +122,9 @@ impl Linter<'_> {
             let target_ms = known.first().map_or(0, |id| policy.queues[id].sla_threshold_ms);
             if preference.wait_ms > target_ms && target_ms > 0 {
                 let why = format!(
-                    "the wait for the preferred agent ({} ms) exceeds the queue's SLA threshold ({target_ms} ms)",
-                    preference.wait_ms
+                    "the wait for the preferred agent ({}) exceeds the queue's SLA threshold ({})",
+                    format_duration(preference.wait_ms),
+                    format_duration(target_ms)
                 );
                 self.warning("preference_beyond_target", here, why);
             }

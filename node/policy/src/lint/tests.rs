@@ -327,7 +327,7 @@ fn findings_include_line_numbers() {
     assert_eq!(
         shown,
         [
-            "line 5: warning[offer_timeout_beyond_target]: queue `q`: the offer timeout (40000 ms) exceeds the SLA threshold (30000 ms)"
+            "line 5: warning[offer_timeout_beyond_target]: queue `q`: the offer timeout (40s) exceeds the SLA threshold (30s)"
         ]
     );
 }
@@ -375,4 +375,23 @@ fn channel_without_agents_is_reported() {
     ] {
         assert_eq!(warnings(agents), [""; 0], "{agents}");
     }
+}
+
+#[test]
+fn sla_policies_that_cannot_work_are_reported() {
+    let general = "[[sla]]\nname = \"all\"\nfirst_response = \"4h\"\n";
+    let specific = "[[sla]]\nname = \"some\"\nfirst_response = \"1h\"\n\
+                    conditions.all = [{ field = \"queue\", operator = \"is\", values = [\"q\"] }]\n";
+    assert_eq!(lint_summary(&format!("{QUEUE}{specific}{general}")), [""; 0]);
+    assert_eq!(
+        lint_summary(&format!("{QUEUE}{general}resolution = \"1h\"\n{specific}")),
+        [
+            "Warning sla_resolution_before_response: SLA policy `all`",
+            "Warning sla_unreachable: SLA policy `some`"
+        ]
+    );
+    assert_eq!(
+        lint_summary(&format!("{QUEUE}order = \"nearest_sla_breach\"\n")),
+        ["Warning sla_missing: queue `q`"]
+    );
 }

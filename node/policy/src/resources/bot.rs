@@ -59,6 +59,7 @@ impl Resource for Bot {
         match (&self.flow, &self.url, &self.secret) {
             (Some(_), None, None) => None,
             (None, Some(url), Some(_)) => super::webhook::url_error(url).map(|right| ("url", right)),
+            (None, Some(_), None) => Some(("secret", "a bot with a `url` must have a `secret`".to_owned())),
             _ => Some((
                 "flow",
                 "a bot must have either `flow`, or both `url` and `secret`".to_owned(),

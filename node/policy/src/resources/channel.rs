@@ -455,26 +455,26 @@ impl HttpService {
         use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
         let receives = &self.receive;
         let mut all = vec![
-            ("http.receive.id", &*receives.id, &EVENT[..]),
-            ("http.receive.from", &receives.from, &EVENT),
-            ("http.receive.text", &receives.text, &EVENT),
-            ("http.send.url", &self.send.url, &SEND),
-            ("http.send.body", &self.send.body, &SEND),
+            ("http/receive/id", &*receives.id, &EVENT[..]),
+            ("http/receive/from", &receives.from, &EVENT),
+            ("http/receive/text", &receives.text, &EVENT),
+            ("http/send/url", &self.send.url, &SEND),
+            ("http/send/body", &self.send.body, &SEND),
         ];
         let optional: [(_, &Option<String>, &[&str]); 9] = [
-            ("http.verification", &self.verification, &CALL),
-            ("http.signature.signed_prefix", &self.signature.signed_prefix, &CALL),
-            ("http.signature.timestamp", &self.signature.timestamp, &CALL),
-            ("http.receive.when", &receives.when, &EVENT),
-            ("http.receive.name", &receives.name, &EVENT),
-            ("http.receive.file", &receives.file, &FILE),
+            ("http/verification", &self.verification, &CALL),
+            ("http/signature/signed_prefix", &self.signature.signed_prefix, &CALL),
+            ("http/signature/timestamp", &self.signature.timestamp, &CALL),
+            ("http/receive/when", &receives.when, &EVENT),
+            ("http/receive/name", &receives.name, &EVENT),
+            ("http/receive/file", &receives.file, &FILE),
             (
-                "http.receive.file_download_url",
+                "http/receive/file_download_url",
                 &receives.file_download_url,
                 &FILE_DOWNLOAD_URL,
             ),
-            ("http.send.success_when", &self.send.success_when, &ANSWER),
-            ("http.send.id", &self.send.id, &ANSWER),
+            ("http/send/success_when", &self.send.success_when, &ANSWER),
+            ("http/send/id", &self.send.id, &ANSWER),
         ];
         all.extend(
             optional
@@ -485,23 +485,23 @@ impl HttpService {
             receives
                 .events
                 .iter()
-                .map(|text| ("http.receive.events", &**text, &ITEM[..])),
+                .map(|text| ("http/receive/events", &**text, &ITEM[..])),
         );
         all.extend(
             self.send
                 .headers
                 .values()
-                .map(|text| ("http.send.headers", &**text, &SEND[..])),
+                .map(|text| ("http/send/headers", &**text, &SEND[..])),
         );
         if let Some(receipts) = &self.receipts {
             let parts = [&receipts.id, &receipts.to, &receipts.state].into_iter();
             let parts = parts.chain(&receipts.when).chain(&receipts.reason);
-            all.extend(parts.map(|text| ("http.receipts", &**text, &EVENT[..])));
+            all.extend(parts.map(|text| ("http/receipts", &**text, &EVENT[..])));
             all.extend(
                 receipts
                     .events
                     .iter()
-                    .map(|text| ("http.receipts.events", &**text, &ITEM[..])),
+                    .map(|text| ("http/receipts/events", &**text, &ITEM[..])),
             );
         }
         all
@@ -564,20 +564,20 @@ impl Resource for ChannelAccount {
                         "the signature's secret `{}` is not listed in `secrets`",
                         http.signature.secret
                     );
-                    return Some(("http", wrong));
+                    return Some(("http/signature/secret", wrong));
                 }
                 if let Some(Err(error)) = http.country.as_deref().map(str::parse::<Country>) {
-                    return Some(("http", format!("http.country: {error}")));
+                    return Some(("http/country", format!("http.country: {error}")));
                 }
                 if http.receive.file.is_some() && http.receive.allowed_file_hosts.is_empty() {
                     return Some((
-                        "http",
+                        "http/receive/allowed_file_hosts",
                         "`receive.file` requires at least one host in `receive.allowed_file_hosts`".to_owned(),
                     ));
                 }
                 http.expressions().into_iter().find_map(|(at, text, over)| {
                     let wrong = Mapping::new(text, over).err()?;
-                    Some(("http", format!("{at}: {wrong}")))
+                    Some((at, format!("{}: {wrong}", at.replace('/', "."))))
                 })
             }
             (None, Some(mail), None, None) => {
@@ -586,7 +586,10 @@ impl Resource for ChannelAccount {
                     .split_once('@')
                     .is_some_and(|(name, host)| !name.is_empty() && !host.is_empty());
                 if !is_address {
-                    return Some(("email", format!("`{}` is not a valid email address", mail.address)));
+                    return Some((
+                        "email/address",
+                        format!("`{}` is not a valid email address", mail.address),
+                    ));
                 }
                 // Tenants own their LMTP domains, so a domain must have only one spelling, apart from case.
                 let is_label = |label: &str| {
@@ -595,37 +598,45 @@ impl Resource for ChannelAccount {
                 let domain = mail.address.split_once('@').map_or("", |(_, domain)| domain);
                 if mail.imap.is_none() && !domain.split('.').all(is_label) {
                     let why = "write the domain of `address` in ASCII (`xn--` for an international name), without a trailing dot";
-                    return Some(("email", why.to_owned()));
+                    return Some(("email/address", why.to_owned()));
                 }
                 // Only secrets are encrypted and hidden, so a URL must not carry a password.
                 if mail.imap.iter().chain([&mail.smtp]).any(|url| url.contains('@')) {
                     let why = "`smtp` and `imap` must not contain credentials; set `user`, and set `password` to the name of a secret";
-                    return Some(("email", why.to_owned()));
+                    let field = if mail.smtp.contains('@') {
+                        "email/smtp"
+                    } else {
+                        "email/imap"
+                    };
+                    return Some((field, why.to_owned()));
                 }
                 if !mail.signature.trim().is_empty()
                     && let Err(reason) = render_signature(&mail.signature, "Agent", "Mailbox")
                 {
-                    return Some(("email", format!("`signature` is invalid: {reason}")));
+                    return Some(("email/signature", format!("`signature` is invalid: {reason}")));
                 }
                 if mail.oauth.is_some() && mail.password.is_some() {
-                    return Some(("email", "set either `password` or `oauth`".to_owned()));
+                    return Some(("email/password", "set either `password` or `oauth`".to_owned()));
                 }
                 if let Some(reason) = mail.oauth.as_ref().and_then(MailboxOAuth::validation_error) {
-                    return Some(("email", reason.to_owned()));
+                    return Some(("email/oauth", reason.to_owned()));
                 }
                 let wrong = mail
                     .imap
                     .as_ref()
                     .is_some_and(|url| !url.starts_with("imap://") && !url.starts_with("imaps://"));
                 if wrong {
-                    return Some(("email", "`imap` must be imaps://HOST or imap://HOST:PORT".to_owned()));
+                    return Some((
+                        "email/imap",
+                        "`imap` must be imaps://HOST or imap://HOST:PORT".to_owned(),
+                    ));
                 }
                 let known = ["smtp://", "smtps://"]
                     .iter()
                     .any(|scheme| mail.smtp.starts_with(scheme));
                 (!known).then(|| {
                     (
-                        "email",
+                        "email/smtp",
                         "`smtp` must be smtp://HOST:PORT or smtps://HOST:PORT".to_owned(),
                     )
                 })

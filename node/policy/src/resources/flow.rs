@@ -302,9 +302,11 @@ impl Resource for Flow {
         all.into_iter().collect()
     }
 
-    fn validation_error(&self) -> Option<(&'static str, String)> {
-        let mut steps = self.steps.iter().enumerate();
-        steps.find_map(|(at, step)| Some(("steps", format!("step {}: {}", at + 1, self.check(at, step).err()?))))
+    fn nested_error(&self) -> Option<(String, String)> {
+        self.steps.iter().enumerate().find_map(|(index, step)| {
+            let message = self.check(index, step).err()?;
+            Some((format!("steps/{index}"), format!("step {}: {message}", index + 1)))
+        })
     }
 }
 
@@ -442,7 +444,8 @@ mod tests {
             (json!({"set": {"key": "secrets.token"}}), "unknown variable `secrets`"),
         ] {
             let flow: Flow = serde_json::from_value(json!({"steps": [{"name": "start"}, step]})).unwrap();
-            let (_, why) = flow.validation_error().unwrap();
+            let (path, why) = flow.nested_error().unwrap();
+            assert_eq!(path, "steps/1");
             assert!(why.starts_with("step 2: ") && why.contains(told), "{why}");
         }
     }

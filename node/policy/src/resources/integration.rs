@@ -101,15 +101,23 @@ impl Resource for Integration {
     }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
-        let lookup = &self.lookup;
-        let asked = lookup.headers.values().chain([&lookup.url]).chain(&lookup.body);
-        let asked = asked.map(|text| ("lookup", text, &over::LOOKUP_VARIABLES[..]));
-        let notes = self.notes.iter().flat_map(|notes| {
-            let texts = notes.headers.values().chain([&notes.url, &notes.body]);
-            let texts = texts.map(|text| ("notes", text, &over::NOTE[..]));
-            texts.chain(notes.success_when.iter().map(|text| ("notes", text, &over::SHOWN[..])))
-        });
-        let mut all = asked.chain([("lookup", &lookup.cards, &over::SHOWN[..])]).chain(notes);
-        all.find_map(|(at, text, over)| Some((at, format!("`{text}`: {}", Mapping::new(text, over).err()?))))
+        let (lookup, request) = (&self.lookup, &over::LOOKUP_VARIABLES[..]);
+        let mut all = vec![("lookup/url", &lookup.url, request)];
+        all.extend(lookup.headers.values().map(|text| ("lookup/headers", text, request)));
+        all.extend(lookup.body.iter().map(|text| ("lookup/body", text, request)));
+        let (note, response) = (&over::NOTE[..], &over::SHOWN[..]);
+        all.push(("lookup/cards", &lookup.cards, response));
+        if let Some(notes) = &self.notes {
+            all.extend([("notes/url", &notes.url, note), ("notes/body", &notes.body, note)]);
+            all.extend(notes.headers.values().map(|text| ("notes/headers", text, note)));
+            all.extend(
+                notes
+                    .success_when
+                    .iter()
+                    .map(|text| ("notes/success_when", text, response)),
+            );
+        }
+        all.into_iter()
+            .find_map(|(at, text, over)| Some((at, format!("`{text}`: {}", Mapping::new(text, over).err()?))))
     }
 }

@@ -1,11 +1,15 @@
 use protocol::access::Permission;
-use routing::ids::{Channel, QueueId};
+use routing::ids::{Channel, Millis, QueueId};
 use routing::keys::RuleNumber;
 use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Resource;
+
+/// The step in which a rule's cutoff time advances, in milliseconds (one hour).
+const STEP_MS: Millis = 3_600_000;
+const DAY_MS: Millis = 24 * STEP_MS;
 
 /// A data retention period for conversation content, measured from the start of the conversation.
 ///
@@ -37,6 +41,16 @@ impl RetentionRule {
             true => RuleNumber::default(),
             false => RuleNumber::named(name),
         }
+    }
+
+    /// Returns the start time before which conversations have expired at `now_ms`. It advances on the hour.
+    pub fn cutoff_ms(&self, now_ms: Millis) -> Millis {
+        now_ms.saturating_sub(Millis::from(self.retention_days) * DAY_MS) / STEP_MS * STEP_MS
+    }
+
+    /// Returns the first time at which a conversation that started at `started_at_ms` is before the cutoff.
+    pub fn expires_at_ms(&self, started_at_ms: Millis) -> Millis {
+        (started_at_ms / STEP_MS + 1) * STEP_MS + Millis::from(self.retention_days) * DAY_MS
     }
 
     /// Returns whether the rule applies to a conversation that starts in `queue` on `channel`.

@@ -83,24 +83,28 @@ impl Resource for Survey {
         campaign.map(Needed::Resource).chain(queues).collect()
     }
 
-    fn validation_error(&self) -> Option<(&'static str, String)> {
+    fn nested_error(&self) -> Option<(String, String)> {
         let mut names = BTreeSet::new();
-        let wrong = self.questions.iter().find_map(|question| {
+        self.questions.iter().enumerate().find_map(|(index, question)| {
             let (name, is_number) = (&question.name, question.r#type != SurveyQuestionType::Text);
             let alike = self.questions.iter().filter(|other| other.r#type == question.r#type);
-            if !names.insert(name) {
-                Some(format!("duplicate question name `{name}`"))
+            let (field, message) = if !names.insert(name) {
+                ("name", format!("duplicate question name `{name}`"))
             } else if is_number && alike.count() > 1 {
-                Some(format!(
-                    "question `{name}`: a survey can have at most one `satisfaction` and one `nps` question"
-                ))
+                (
+                    "type",
+                    format!("question `{name}`: a survey can have at most one `satisfaction` and one `nps` question"),
+                )
             } else if is_number && !question.choices.is_empty() {
-                Some(format!("question `{name}`: only `text` questions can have `choices`"))
+                (
+                    "choices",
+                    format!("question `{name}`: only `text` questions can have `choices`"),
+                )
             } else {
-                None
-            }
-        });
-        wrong.map(|wrong| ("questions", wrong))
+                return None;
+            };
+            Some((format!("questions/{index}/{field}"), message))
+        })
     }
 }
 

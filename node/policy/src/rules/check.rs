@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
 use cel::{ExecutionError, Program};
+use routing::conditions::{ConditionError, Usage};
 use routing::ids::{Channel, CustomerId};
 use routing::limits::{RULE_MAX_BYTES, RULES_MAX};
 use routing::settings::{Classification, Rule};
@@ -53,6 +54,9 @@ impl fmt::Display for Position {
 /// An error in a routing rule or CEL expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
+    /// One of the rule's conditions is invalid.
+    #[error("{}", .0.message)]
+    Condition(ConditionError),
     /// The expression exceeds the size limit. Holds its length in bytes.
     #[error("the expression is {0} bytes long; at most {RULE_MAX_BYTES} are allowed")]
     TooLong(usize),
@@ -140,7 +144,12 @@ pub fn check_all(rules: &[Rule], fallback: Option<&Classification>) -> Vec<(Opti
 /// Returns an error if the condition is not a valid boolean expression within the complexity limits. Also fails if an
 /// outcome has no queue, or if all weights are zero.
 pub fn check(rule: &Rule) -> Result<(), RuleError> {
-    check_expression(&rule.when)?;
+    rule.conditions
+        .validate(Usage::RoutingRule)
+        .map_err(RuleError::Condition)?;
+    if !rule.when.is_empty() {
+        check_expression(&rule.when)?;
+    }
     if rule.parts.iter().all(|(weight, _)| *weight == 0) {
         return Err(RuleError::NoParts);
     }
@@ -164,6 +173,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
         CustomerId("customer".to_owned()),
     );
     let situation = RuleContext {
+        message: None,
         attributes: &attributes,
         tags: &Default::default(),
         channel: &channel,
@@ -179,9 +189,13 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     }
 }
 
-/// Returns the value of a rule condition that does not depend on the conversation. Returns `None` if the condition uses
-/// a variable, is invalid or is not a boolean.
-pub fn constant(when: &str) -> Option<bool> {
+/// Returns whether a rule matches, if that does not depend on the conversation. Returns `None` for an invalid rule.
+pub fn constant(rule: &Rule) -> Option<bool> {
+    let holds = rule.when.is_empty() || constant_expression(&rule.when)?;
+    (!holds || rule.conditions.is_empty()).then_some(holds)
+}
+
+fn constant_expression(when: &str) -> Option<bool> {
     let program = compile(when).ok()?;
     if program
         .references()
@@ -229,13 +243,13 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
             };
             let first = errors.errors.first();
             let position = first.map_or(start, |error| place(error.pos));
-            let mut message = match when.starts_with("http") {
+            let message = match when.starts_with("http") {
                 true => format!("a literal URL must be quoted as a CEL string: \"'{when}'\""),
-                false => first.map_or_else(|| "invalid expression".to_owned(), |error| error.msg.clone()),
+                false => first.map_or_else(
+                    || "invalid expression".to_owned(),
+                    |error| super::syntax::explain(&error.msg),
+                ),
             };
-            if message.contains("token recognition error at: '=") {
-                message.push_str("; use `==` to compare values");
-            }
             return Err(RuleError::Syntax { position, message });
         }
         Err(_) => {

@@ -13,6 +13,7 @@ fn queue(number: u128) -> Classification {
 fn rule(name: &str, when: &str, number: u128) -> Rule {
     Rule {
         name: name.to_owned(),
+        conditions: Default::default(),
         when: when.to_owned(),
         parts: vec![(1, queue(number))],
     }
@@ -46,6 +47,7 @@ fn classify(
         CustomerId("ann@example.com".to_owned()),
     );
     let situation = RuleContext {
+        message: None,
         attributes: &attributes,
         tags: &Default::default(),
         channel: &channel,
@@ -161,6 +163,7 @@ fn a_failing_rule_does_not_match_and_is_reported_without_values() {
 fn parts_are_drawn_by_weight() {
     let split = Rule {
         name: "split".to_owned(),
+        conditions: Default::default(),
         when: "true".to_owned(),
         parts: vec![(3, queue(1)), (0, queue(2)), (1, queue(3))],
     };
@@ -179,6 +182,7 @@ fn overrides_take_precedence_over_rules() {
     wanted.required = vec![skill("language.ja", 5), skill("billing", 3)];
     let rules = [Rule {
         name: "r".to_owned(),
+        conditions: Default::default(),
         when: "true".to_owned(),
         parts: vec![(1, wanted)],
     }];
@@ -289,4 +293,37 @@ fn compiled_programs_are_cached() {
     assert_eq!(classifier.programs.iter().count(), 3);
     let known = classifier.program("size(channel) == 1").unwrap();
     assert!(Arc::ptr_eq(&known, &classifier.program("size(channel) == 1").unwrap()));
+}
+
+#[test]
+fn syntax_errors_say_what_to_write() {
+    for (when, hint) in [
+        ("channel = 'email'", "use `==`"),
+        ("channel == 'email", "closing quote"),
+        ("channel ==", "incomplete"),
+        ("true AND false", "use `&&`"),
+        ("subject contains 'refund'", "as a method"),
+        ("channel == )", "unexpected `)`"),
+    ] {
+        let error = check::check_expression(when).unwrap_err().to_string();
+        assert!(error.contains(hint) && !error.contains("expecting"), "{when}: {error}");
+    }
+}
+
+#[test]
+fn conditions_and_expression_must_both_hold() {
+    use routing::conditions::{Condition, Conditions, Field, Operator};
+
+    for (operator, when, expected) in [
+        (Operator::IsSet, "", true),
+        (Operator::IsSet, "true", true),
+        (Operator::IsSet, "false", false),
+        (Operator::IsNotSet, "true", false),
+    ] {
+        let mut rule = rule("r", when, 1);
+        rule.conditions = Conditions::all([Condition::new(Field::Channel, operator, [""; 0])]);
+        assert_eq!(check(&rule), Ok(()));
+        let found = classify(&[rule], Some(&queue(9)), &RoutingOverrides::default(), 0).unwrap();
+        assert_eq!(found.classification.rule.is_some(), expected, "{operator:?} {when}");
+    }
 }

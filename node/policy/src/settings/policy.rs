@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use routing::ids::{CalendarId, QueueId, SkillName};
 use routing::json_encoding::Duration;
 use routing::settings::{
-    Calendar, CalendarException, CalendarSettings, CrossQueue, Policy, QueueSettings, RoutingSettings, WeeklyHours,
+    Calendar, CalendarException, CalendarSettings, CrossQueue, Policy, QueueSettings, RoutingSettings, SlaPolicy,
+    WeeklyHours,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -138,6 +139,8 @@ pub struct PolicyBody {
     pub rules: Vec<RuleBody>,
     /// The routing for conversations that match no rule.
     pub fallback: Option<ClassificationBody>,
+    /// The SLA policies, in evaluation order. The first matching policy applies.
+    pub slas: Vec<SlaPolicy>,
     /// The business hours calendars, by ID (`cal_…`). The caller chooses the IDs of new calendars.
     pub calendars: BTreeMap<CalendarId, CalendarBody>,
     /// The routing settings that apply to the whole tenant.
@@ -184,6 +187,7 @@ impl From<&Policy> for PolicyBody {
             queues: from.queues.clone(),
             rules: from.rules.iter().map(Into::into).collect(),
             fallback: from.fallback.as_ref().map(Into::into),
+            slas: from.slas.clone(),
             calendars: calendars.collect(),
             routing: (&from.routing).into(),
         }
@@ -203,6 +207,7 @@ impl From<PolicyBody> for Policy {
             queues: from.queues,
             rules: from.rules.into_iter().map(Into::into).collect(),
             fallback: from.fallback.map(Into::into),
+            slas: from.slas,
             calendars: from
                 .calendars
                 .into_iter()

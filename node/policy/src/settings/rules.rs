@@ -1,6 +1,7 @@
 //! The JSON representations of routing rules and their results.
 
 use routing::command::Value;
+use routing::conditions::Conditions;
 use routing::decimal::Number;
 use routing::ids::QueueId;
 use routing::settings::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
@@ -152,7 +153,11 @@ pub struct RuleBody {
     /// The rule's name, which must be unique within the tenant.
     #[schema(min_length = 1, max_length = 64)]
     pub name: String,
-    /// The rule's condition, as a CEL expression that returns a boolean.
+    /// The conditions that a conversation must satisfy. A rule without conditions and without `when` always matches.
+    #[serde(default, skip_serializing_if = "Conditions::is_empty")]
+    pub conditions: Conditions,
+    /// A CEL expression that must also be true.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(example = "attributes.plan == 'gold'")]
     pub when: String,
     /// The rule's outcomes. If there are several, matching conversations are split among them by weight.
@@ -189,6 +194,7 @@ impl From<RuleBody> for Rule {
     fn from(from: RuleBody) -> Self {
         Self {
             name: from.name,
+            conditions: from.conditions,
             when: from.when,
             parts: from
                 .parts
@@ -207,6 +213,7 @@ impl From<&Rule> for RuleBody {
         };
         Self {
             name: from.name.clone(),
+            conditions: from.conditions.clone(),
             when: from.when.clone(),
             parts: from.parts.iter().map(part).collect(),
         }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use routing::conditions::Field;
 use routing::ids::{AgentId, CalendarId, QueueId};
 use routing::resources::ResourceId;
 use routing::settings::{
-    AgentSettings, Calendar, Classification, ClosingAction, EscalateAction, Policy, QueueSettings, Rule, WhenClosed,
+    AgentSettings, Calendar, Classification, ClosingAction, EscalateAction, Policy, QueueSettings, Rule, SlaPolicy,
+    WhenClosed,
 };
 use serde_json::Value;
 
@@ -201,6 +203,7 @@ impl TenantFile {
                     .collect(),
                 rules: self.rules.iter().map(rule).collect(),
                 fallback: self.fallback.as_ref().map(|fallback| ids.classification(fallback)),
+                slas: self.slas.iter().map(|sla| ids.sla(sla)).collect(),
                 calendars: ids
                     .calendars
                     .iter()
@@ -250,6 +253,20 @@ impl Ids<'_> {
             .calendar
             .map(|provisional| self.calendars[provisional.0 as usize - 1]);
         settings
+    }
+
+    fn sla(&self, provisional: &SlaPolicy) -> SlaPolicy {
+        let mut sla = provisional.clone();
+        sla.calendar = sla.calendar.map(|id| self.calendars[id.0 as usize - 1]);
+        let conditions = sla.conditions.all.iter_mut().chain(&mut sla.conditions.any);
+        for condition in conditions.filter(|condition| condition.field == Field::Queue) {
+            for value in &mut condition.values {
+                if let Ok(queue) = value.parse() {
+                    *value = self.queue(queue).to_string();
+                }
+            }
+        }
+        sla
     }
 
     fn classification(&self, provisional: &Classification) -> Classification {

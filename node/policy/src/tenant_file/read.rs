@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use routing::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use routing::ids::{AgentId, CalendarId, QueueId, SkillName};
-use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX};
+use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX, SLAS_MAX};
 use routing::rejection::Rejection;
 use routing::resources::ResourceId;
 use routing::roles;
-use routing::settings::{CalendarSettings, QueueSettings, RoutingSettings, Rule};
+use routing::settings::{CalendarSettings, QueueSettings, RoutingSettings, Rule, SlaPolicy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
@@ -26,7 +26,7 @@ use protocol::login::Login;
 use protocol::token::{KeyAlgorithm, TenantKey, check_key};
 
 /// The top-level sections of a tenant file, excluding resources, and how many times each may occur.
-const PARTS: [(&str, usize); 10] = [
+const PARTS: [(&str, usize); 11] = [
     ("tenant", 1),
     ("routing", 1),
     ("calendar", CALENDARS_MAX),
@@ -35,6 +35,7 @@ const PARTS: [(&str, usize); 10] = [
     ("agent", AGENTS_MAX),
     ("rule", RULES_MAX),
     ("fallback", 1),
+    ("sla", SLAS_MAX),
     ("key", usize::MAX),
     ("login", 1),
 ];
@@ -300,21 +301,36 @@ impl<'a> FileReader<'a> {
         let mut checked = Vec::new();
         for (item, rule) in rules {
             let rule = Rule::from(rule);
+            if let Err(error) = rule.conditions.validate(routing::conditions::Usage::RoutingRule) {
+                let at = item.at(format!("conditions{}", error.pointer()).split('/'));
+                self.wrong(at, error.message, "");
+            }
             if rule.parts.iter().all(|(weight, _)| *weight == 0) {
                 self.wrong(item.at(["parts"]), RuleError::NoParts.to_string(), "");
             }
             checked.push(rule);
         }
-        // Check conditions separately, so that they are reported even for rules with other errors.
+        // Check expressions separately, so that they are reported even for rules with other errors.
         for item in items(self.file, "rule") {
             let when = item.at(["when"]);
             if let RawValue::Text(text) = &when.value
+                && !text.is_empty()
                 && let Err(error) = check_expression(text)
             {
                 self.wrong(when, error.to_string(), "");
             }
         }
         checked
+    }
+
+    fn slas(&mut self) -> Vec<SlaPolicy> {
+        let slas: Vec<(&Item, SlaPolicy)> = self.all("sla");
+        for (item, sla) in &slas {
+            if let Some((key, message)) = sla.validation_error() {
+                self.wrong(place(item, key), message, "");
+            }
+        }
+        slas.into_iter().map(|(_, sla)| sla).collect()
     }
 
     fn calendars(&mut self) -> Vec<CalendarSettings> {
@@ -545,6 +561,7 @@ pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mist
         agents: reading.agents().into_iter().map(Into::into).collect(),
         rules: reading.rules(),
         fallback: fallback.map(|(_, fallback)| fallback.into()),
+        slas: reading.slas(),
         keys: reading.keys(environment),
         login: reading.login(),
         calendars: reading.calendars(),

@@ -152,7 +152,7 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
                 part.extend(weight);
             }
         } else {
-            let own = ["name", "when", "was"];
+            let own = ["name", "conditions", "when", "was"];
             let (kept, said) = std::mem::take(rule)
                 .into_iter()
                 .partition(|(key, _)| own.contains(&key.as_str()));

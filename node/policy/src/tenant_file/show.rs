@@ -42,7 +42,15 @@ impl fmt::Display for TenantFile {
             )?;
         }
         for rule in &self.rules {
-            writeln!(f, "  rule    {:<20} {}", rule.name, rule.when)?;
+            let and = if rule.conditions.is_empty() || rule.when.is_empty() {
+                ""
+            } else {
+                " and "
+            };
+            writeln!(f, "  rule    {:<20} {}{and}{}", rule.name, rule.conditions, rule.when)?;
+        }
+        for sla in &self.slas {
+            writeln!(f, "  sla     {}", sla.name)?;
         }
         for written in &self.resources {
             writeln!(f, "  {:<7} {}", written.resource.kind, written.resource.name)?;

@@ -423,7 +423,7 @@ secret = \"short\"
     let expected = [
         "line 2: `tenant.name`: empty",
         "line 6: `skill[1].name`: duplicate skill name \"billing\"",
-        "line 9: `queue[0].order`: unknown value \"agin\"; expected one of: strict_priority, linear_aging,",
+        "line 9: `queue[0].order`: unknown value \"agin\"; expected one of: strict_priority, nearest_sla_breach, linear_aging,",
         "line 10: `queue[0].offer_timeout`: the string \"20 s\" is not a valid duration; use a duration such as \"20s\"",
         "line 11: `queue[0].assignment_method`: unknown value \"longest_idel\"; did you mean `longest_idle`?",
         "line 12: `queue[0].wrap_up`: exactly one option must be set; expected one of `none`, `timed`, `manual`",
@@ -511,4 +511,47 @@ fn a_conversation_field_name_has_at_most_52_bytes() {
     };
     TenantFile::parse("t", &text(52), NONE).unwrap();
     assert!(error_text(&text(53)).contains("use at most 52 bytes"));
+}
+
+#[test]
+fn conditions_use_names_and_survive_an_export() {
+    let text = r#"
+        [tenant]
+        name = "acme"
+        [[queue]]
+        name = "billing"
+        [[rule]]
+        name = "refunds"
+        conditions.all = [{ field = "subject", operator = "contains", values = ["refund"] }]
+        queues = ["billing"]
+        [[automation_rule]]
+        name = "urgent"
+        title = "Urgent"
+        trigger = { type = "conversation_created" }
+        conditions.any = [{ field = "queue", operator = "is", values = ["billing"] }]
+        actions = [{ type = "set_priority", priority = 9 }]
+    "#;
+    let plan_of = |text: &str| TenantFile::parse("t", text, NONE).unwrap().standalone_plan();
+    let plan = plan_of(text);
+    assert_eq!(
+        plan.policy.rules[0].conditions.to_string(),
+        r#"subject contains ["refund"]"#
+    );
+    assert_eq!(
+        plan.resources[0].1["conditions"]["any"][0]["values"][0],
+        QueueId(1).to_string()
+    );
+    let named = Named {
+        tenant: &plan.name,
+        policy: &plan.policy,
+        agents: &Default::default(),
+        with_agents: true,
+        resources: &plan.resources,
+    };
+    assert_eq!(plan_of(&named.write()), plan);
+    let error = error_text(&text.replace("subject", "status"));
+    assert!(
+        error.contains("line 8") && error.contains("a routing rule cannot test `status`"),
+        "{error}"
+    );
 }

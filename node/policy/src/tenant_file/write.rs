@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use routing::ids::AgentId;
 use routing::resources::ResourceId;
-use routing::settings::{AgentSettings, CalendarSettings, Policy, QueueSettings, WeeklyHours};
+use routing::settings::{AgentSettings, CalendarSettings, Policy, QueueSettings, SlaPolicy, WeeklyHours};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -90,6 +90,10 @@ impl Named<'_> {
                 &given(&json!(ClassificationBody::from(fallback))),
                 &Map::new(),
             );
+        }
+        let defaults = fields(&SlaPolicy::named(""));
+        for sla in &self.policy.slas {
+            out.section("[[sla]]", &fields(sla), &defaults);
         }
         for (resource, said) in self.resources {
             let mut said = fields(said);

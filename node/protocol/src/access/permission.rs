@@ -66,7 +66,7 @@ permissions! {
     DataExport = "data:export",
     /// Erase and redact data, place legal holds and change retention rules.
     DataErase = "data:erase",
-    /// Change canned responses, tags, dispositions and articles.
+    /// Change canned responses, macros, tags, dispositions and articles.
     ContentWrite = "content:write",
     /// Read the workspace's settings.
     SettingsRead = "settings:read",

@@ -58,6 +58,7 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
         awaiting_reply: false,
         snoozed_until_ms: None,
         undo_by: None,
+        sla: None,
     }
 }
 

@@ -54,6 +54,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
             | EntryKind::Whisper { .. }
             | EntryKind::CallbackRequested { .. }
             | EntryKind::Rated { .. }
+            | EntryKind::Sla { .. }
             | EntryKind::File { .. }
             | EntryKind::Email { .. }
             | EntryKind::Redacted { .. }
@@ -187,6 +188,7 @@ impl Viewer {
             awaiting_reply: false,
             snoozed_until_ms: None,
             undo_by: None,
+            sla: None,
         })
     }
 }

@@ -47,6 +47,8 @@ impl From<VerificationSource> for Verification {
 pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<String>) -> BTreeMap<String, Verification> {
     let source = |name: &str| match name {
         TELEPHONE_LINE => VerificationSource::Provider,
+        // Both can derive from an email that was not authenticated.
+        routing::conditions::COMPANY | routing::conditions::SENDER => VerificationSource::FromHeader,
         "phone" if all.contains_key(TELEPHONE_LINE) => VerificationSource::CallerId,
         _ if name.starts_with(TOKEN) => VerificationSource::Token,
         _ if automated.contains(name) || LABELS.contains(&name) => VerificationSource::Automation,

@@ -292,12 +292,32 @@ pub const METRICS: &[Metric] = &[
         "Time since the last complete analytics export began, for the most delayed tenant that this node leads.",
     ),
     counter(
+        "kaiwa_automation_runs_total",
+        "Runs of automation rules, by tenant and outcome: ok, failed (at least one action).",
+    ),
+    counter(
+        "kaiwa_automation_triggers_total",
+        "Events and deadlines for automation rules, by timing: on_time, late (over a minute), expired (never evaluated).",
+    ),
+    counter(
+        "kaiwa_automation_errors_total",
+        "Errors after which the evaluation of a tenant's automation rules restarted.",
+    ),
+    counter(
+        "kaiwa_external_events_total",
+        "CloudEvents that other systems posted, by outcome: accepted, duplicate.",
+    ),
+    counter(
         "kaiwa_analytics_exports_total",
         "Updates of a tenant's continuous analytics export, by outcome: ok, failed.",
     ),
     counter(
         "kaiwa_conversations_offered_total",
         "Conversations that entered the queue.",
+    ),
+    counter(
+        "kaiwa_sla_results_total",
+        "SLA targets that were met or breached, by policy and metric.",
     ),
     counter("kaiwa_conversations_closed_total", "Closed conversations, by outcome."),
     histogram(
@@ -492,7 +512,7 @@ pub const METRICS: &[Metric] = &[
     histogram(
         "kaiwa_index_query_duration_seconds",
         None,
-        "Duration of lists and searches, including the wait for the index, by kind: conversations, contacts, counts.",
+        "Duration of index queries, including the wait for the index, by kind: conversations, contacts, counts, reports.",
     ),
     counter(
         "kaiwa_inbox_queries_total",
@@ -682,6 +702,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
         &[("actor_type", "queue_manager"), ("reason", "failed")],
     ),
     ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
+    ("kaiwa_effects_skipped_total", &[("kind", "report_schedule")]),
     ("kaiwa_effects_skipped_total", &[("kind", "survey")]),
     ("kaiwa_rule_failures_total", &[]),
     ("kaiwa_bot_turns_total", &[("outcome", "answered")]),

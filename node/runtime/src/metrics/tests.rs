@@ -94,6 +94,10 @@ fn report_everything() {
     archive::failed("seal");
     analytics::lag(ms);
     analytics::exported(true);
+    automation::runs("acme", 1, 0);
+    automation::evaluated("late", 1);
+    automation::interrupted(1);
+    automation::event_received(false);
     index_state("acme", (3, ms), Some((2, 1)), Some(50));
     index_bytes("acme", 1_000);
     index_error("write");
@@ -109,6 +113,7 @@ fn report_everything() {
     repeat_contacts(1);
     channel_received(true);
     email_quarantined("spam");
+    sla_result("acme", "Standard", "first_response", true);
     channel_sent("accepted");
     email_bounced();
     mailbox_failing("t", "support", "receiving", true);

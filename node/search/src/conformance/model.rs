@@ -41,6 +41,7 @@ fn change() -> impl Strategy<Value = Change> {
             started_at_ms: times.0,
             updated_at_ms: times.1,
             closed_at_ms: times.2,
+            sla_due_ms: times.2.is_none().then_some(times.1),
             assignee: assignee.map(AgentId),
             tags,
             priority,
@@ -99,6 +100,7 @@ fn query() -> impl Strategy<Value = Query> {
         SortKey::Updated,
         SortKey::Closed,
         SortKey::Priority,
+        SortKey::SlaDue,
     ]);
     (typed, filter(), keys, any::<bool>(), 1..8_usize).prop_map(|(typed, filter, key, is_ascending, limit)| {
         let direction = if is_ascending {
@@ -168,6 +170,7 @@ fn scan(documents: &BTreeMap<ConversationId, ConversationDocument>, query: &Quer
         SortKey::Updated => time(document, TimeField::Updated),
         SortKey::Closed => time(document, TimeField::Closed),
         SortKey::Priority => Some(u64::from(document.priority)),
+        SortKey::SlaDue => document.sla_due_ms.or(Some(u64::MAX)),
         SortKey::Relevance => unreachable!("relevance is not generated"),
     });
     if query.sort.direction == Direction::Descending {

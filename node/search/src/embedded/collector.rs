@@ -7,11 +7,12 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use routing::ids::CustomerId;
+use tantivy::error::DataCorruption;
 use tantivy::query::{EnableScoring, Scorer, Weight};
 use tantivy::schema::Value;
 use tantivy::{DocAddress, DocId, Searcher, SegmentReader, TantivyDocument};
 
-use super::schema::{Fields, ID_HIGH, ID_LOW};
+use super::schema::{FACTS, Fields, ID_HIGH, ID_LOW};
 use super::zones::{KeyPrefix, Zone, ZoneCache};
 use crate::plan::{Condition, Hit, Hits, Plan};
 use crate::query::Direction;
@@ -214,6 +215,31 @@ pub(super) fn collect(searcher: &Searcher, fields: &Fields, cache: &ZoneCache, p
         });
     }
     Ok(Hits { hits, total })
+}
+
+/// Calls `visit` with the facts of each matching document.
+pub(super) fn scan_facts(
+    searcher: &Searcher,
+    fields: &Fields,
+    condition: &Condition,
+    visit: &dyn Fn(&[u8]),
+) -> tantivy::Result<()> {
+    let weight = fields
+        .query(condition)
+        .weight(EnableScoring::disabled_from_searcher(searcher))?;
+    for segment in searcher.segment_readers() {
+        let Some(column) = segment.fast_fields().bytes(FACTS)? else {
+            continue;
+        };
+        let docs = matching(&*weight, segment, None)?;
+        let mut ordinals: Vec<u64> = docs.into_iter().filter_map(|doc| column.ords().first(doc)).collect();
+        // In this order, each block of the column's dictionary is decoded once.
+        ordinals.sort_unstable();
+        if !column.dictionary().sorted_ords_to_term_cb(&ordinals, visit)? {
+            return Err(DataCorruption::comment_only("the facts of a document are missing").into());
+        }
+    }
+    Ok(())
 }
 
 /// Adds up the points of the scorers that match a document. Documents must be passed in ascending order.

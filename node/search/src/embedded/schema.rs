@@ -16,6 +16,8 @@ use crate::record::{Column, Record};
 pub(super) const ID_HIGH: &str = "id_high";
 /// The column with the last 64 bits of the ID.
 pub(super) const ID_LOW: &str = "id_low";
+/// The column with a conversation's facts.
+pub(super) const FACTS: &str = "facts";
 
 /// The largest set of terms that becomes a union, which can skip documents. A `TermSetQuery` first reads every posting
 /// of its terms, so it takes time in proportion to all of history.
@@ -29,8 +31,9 @@ pub(super) struct Fields {
     title: Field,
     id_high: Field,
     id_low: Field,
+    facts: Field,
     /// The fields of [`Column::ALL`].
-    columns: [Field; 4],
+    columns: [Field; 5],
 }
 
 pub(super) fn build() -> (Schema, Fields) {
@@ -51,6 +54,7 @@ pub(super) fn build() -> (Schema, Fields) {
         title: schema.add_text_field(TextField::Title.name(), tokens),
         id_high: schema.add_u64_field(ID_HIGH, FAST),
         id_low: schema.add_u64_field(ID_LOW, FAST),
+        facts: schema.add_bytes_field(FACTS, FAST),
         columns: Column::ALL.map(|column| schema.add_u64_field(column.name(), FAST)),
     };
     (schema.build(), fields)
@@ -73,6 +77,9 @@ impl Fields {
         document.add_u64(self.id_low, record.id as u64);
         for (field, number) in self.columns.into_iter().zip(record.numbers) {
             document.add_u64(field, number);
+        }
+        if !record.facts.is_empty() {
+            document.add_bytes(self.facts, &record.facts);
         }
         if let Some(customer) = &record.customer {
             document.add_text(self.customer, &customer.0);

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use reqwest::{Certificate, Method, RequestBuilder, redirect};
+use reqwest::{Certificate, Method, RequestBuilder, StatusCode, redirect};
 use runtime::config::Secret;
 use runtime::config::search::SearchSettings;
 use serde_json::Value;
@@ -65,24 +65,42 @@ impl Client {
 
 /// Sends a request and returns the body of a successful response.
 pub(super) async fn send(request: RequestBuilder) -> Result<Value, SearchError> {
+    receive(request).await?.parse()
+}
+
+/// Sends a request and returns its response, whatever the status.
+pub(super) async fn receive(request: RequestBuilder) -> Result<RawResponse, SearchError> {
     let response = request.send().await.map_err(transport_error)?;
     let status = response.status();
-    let body = response.bytes().await.map_err(transport_error)?;
-    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-    if body["error"].is_object() {
-        return Err(classify(&body["error"]));
+    let body = response.bytes().await.map_err(transport_error)?.into();
+    Ok(RawResponse { status, body })
+}
+
+pub(super) struct RawResponse {
+    status: StatusCode,
+    body: Vec<u8>,
+}
+
+impl RawResponse {
+    /// Returns the body of a successful response.
+    pub(super) fn parse(self) -> Result<Value, SearchError> {
+        let Self { status, body } = self;
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if body["error"].is_object() {
+            return Err(classify(&body["error"]));
+        }
+        // A missing document has the status 404. Any other 404 may come from a proxy, and must not cause a rebuild.
+        if !status.is_success() && body["found"] != false {
+            return Err(SearchError::Unavailable(format!("OpenSearch responded with {status}")));
+        }
+        if body["timed_out"] == true {
+            return Err(SearchError::unavailable("OpenSearch timed out"));
+        }
+        if !body.is_object() {
+            return Err(malformed());
+        }
+        Ok(body)
     }
-    // A missing document has the status 404. Any other 404 may come from a proxy, and must not cause a rebuild.
-    if !status.is_success() && body["found"] != false {
-        return Err(SearchError::Unavailable(format!("OpenSearch responded with {status}")));
-    }
-    if body["timed_out"] == true {
-        return Err(SearchError::unavailable("OpenSearch timed out"));
-    }
-    if !body.is_object() {
-        return Err(malformed());
-    }
-    Ok(body)
 }
 
 /// Converts an error object. Only its type is kept, because its reason can quote customers' text.

@@ -1,11 +1,15 @@
 //! The OpenSearch mapping, and the translation of records and conditions to it.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use routing::ids::CustomerId;
 use serde_json::{Value, json};
 
 use crate::plan::{Condition, Hit, Hits, Plan};
 use crate::query::Direction;
 use crate::record::{Column, Record};
+
+/// The size of a page of facts, which is the most that OpenSearch allows by default. Tests use tiny pages.
+const SCAN_PAGE: usize = if cfg!(test) { 2 } else { 10_000 };
 
 pub(super) fn index_definition(alias: &str, shards: u64) -> Value {
     // kaiwa has already tokenized the text. The gap keeps a phrase from spanning two messages.
@@ -16,6 +20,7 @@ pub(super) fn index_definition(alias: &str, shards: u64) -> Value {
         "title": tokens,
         "text": tokens,
         "customer": {"type": "keyword", "index": false},
+        "facts": {"type": "keyword", "index": false},
         "position": {"type": "keyword", "index": false, "doc_values": false, "store": true},
     });
     for column in Column::ALL {
@@ -44,6 +49,9 @@ pub(super) fn document(record: Record) -> Value {
     });
     for (column, number) in Column::ALL.into_iter().zip(record.numbers) {
         document[column.name()] = json!(number);
+    }
+    if !record.facts.is_empty() {
+        document["facts"] = json!(BASE64_STANDARD.encode(&record.facts));
     }
     if let Some(customer) = record.customer {
         document["customer"] = json!(customer.0);
@@ -118,4 +126,27 @@ pub(super) fn hits(response: &Value) -> Option<Hits> {
     }
     let total = response["hits"]["total"]["value"].as_u64().unwrap_or(0);
     Some(Hits { hits, total })
+}
+
+/// Returns the request for the first page of facts. IDs never change, so no document can occur on two pages.
+pub(super) fn scan(condition: &Condition) -> Value {
+    json!({
+        "query": {"bool": {"filter": query(condition)}},
+        "sort": [{"id": "asc"}],
+        "size": SCAN_PAGE,
+        "track_total_hits": false,
+        "stored_fields": "_none_",
+        "docvalue_fields": ["facts"],
+    })
+}
+
+/// Visits a page of facts, and returns the `search_after` of the next page, which is null after the last one. Returns
+/// `None` if the response is malformed.
+pub(super) fn visit_facts(response: &Value, visit: &dyn Fn(&[u8])) -> Option<Value> {
+    let hits = response["hits"]["hits"].as_array()?;
+    for encoded in hits.iter().filter_map(|hit| hit["fields"]["facts"][0].as_str()) {
+        visit(&BASE64_STANDARD.decode(encoded).ok()?);
+    }
+    hits.get(SCAN_PAGE - 1)
+        .map_or(Some(Value::Null), |last| last.get("sort").cloned())
 }

@@ -164,8 +164,8 @@ async fn rating_is_found_in_the_archive() {
     assert_eq!(segments.iter().map(|segment| segment.items).sum::<u32>(), 2);
     let mut all = Vec::new();
     let range = (ConversationId(0), ConversationId(u128::MAX));
-    let collect = |row: query::feedback::FeedbackRow| {
-        all.push(row.feedback.kind);
+    let collect = |row: routing::contacts::Feedback| {
+        all.push(row.kind);
         Ok(())
     };
     engine::feedback::each(&rig.state, OWN_TENANT, range, collect)
@@ -356,39 +356,4 @@ async fn unreadable_segment_is_an_error_until_the_conversation_is_erased() {
         .ok();
     assert_eq!(rig.get(&path, &supervisor()).await.status, 404);
     assert!(!admin_text(&rig, "export").await.contains("hello"));
-}
-
-#[tokio::test]
-async fn feedback_report_follows_archiving_and_later_changes() {
-    let rig = rig().await;
-    let (id, epoch) = rig.assigned_conversation().await;
-    let (path, aiko, sue) = (format!("/v1/conversations/{id}"), agent("aiko"), supervisor());
-    let reply = json!({ "epoch": epoch, "body": { "text": "Hello" } });
-    rig.post(&format!("{path}/messages"), &aiko, reply).await.ok();
-    rig.post(&format!("{path}/close"), &aiko, json!({ "epoch": epoch }))
-        .await
-        .ok();
-    rig.post(&format!("{path}/wrap-up/finish"), &aiko, json!({ "epoch": epoch }))
-        .await;
-    let rating = json!({ "rating": 4, "comment": "Quick" });
-    rig.post(&format!("{path}/rating"), &customer("ann"), rating).await.ok();
-    let report = "/v1/reports/feedback?from_ms=0&until_ms=4000000000000&by=topic";
-    let before = rig.get(report, &sue).await.ok();
-    assert_eq!(before["lines"][""]["ratings"], 1);
-    assert_eq!(before["comments"][0]["comments"]["comment"], "Quick");
-
-    rig.archive_now().await;
-    assert_eq!(rig.get(report, &sue).await.ok(), before);
-
-    rig.resource("tag", "refund", json!({})).await.ok();
-    rig.call("PATCH", &format!("{path}/tags"), &sue, json!({ "add": ["refund"] }))
-        .await
-        .ok();
-    let tagged = rig.get(report, &sue).await.ok();
-    assert_eq!(
-        (&tagged["lines"]["refund"]["ratings"], &tagged["all"]["ratings"]),
-        (&json!(1), &json!(1))
-    );
-    rig.archive_now().await;
-    assert_eq!(rig.get(report, &sue).await.ok(), tagged, "the newest segment wins");
 }

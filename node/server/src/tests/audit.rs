@@ -112,3 +112,21 @@ async fn settings_changes_are_audited() {
     let theirs = rig.admin("GET", &theirs, None).await;
     assert!(!theirs.text.contains("billing"), "each tenant has its own audit log");
 }
+
+#[tokio::test]
+async fn the_log_can_be_read_backward() {
+    let rig = crate::tests::rig().await;
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let all = rig.admin("GET", &path, None).await.text;
+    let all: Vec<_> = all.lines().collect();
+    for (query, expected) in [
+        ("before=999999&limit=2", &all[all.len() - 2..]),
+        ("before=4&limit=2", &all[1..3]),
+        ("before=4&after=2", &all[2..3]),
+        ("before=3", &all[..2]),
+        ("before=1", &all[..0]),
+    ] {
+        let page = rig.admin("GET", &format!("{path}?{query}"), None).await.text;
+        assert_eq!(page.lines().collect::<Vec<_>>(), expected, "{query}");
+    }
+}

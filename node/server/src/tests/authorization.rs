@@ -18,6 +18,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "read" => json!({"seq": 1}),
         "attributes" => json!({"attributes": {"plan": "gold"}}),
         "" => json!({"priority": 7}),
+        "macros" => json!({"macro": "escalate"}),
         "merge" => json!({"source": "conv_00000000000000000000000000000098"}),
         "channel" => json!({"account": "mail", "address": "ann@example.org"}),
         "tags" => json!({"remove": ["press"]}),

@@ -67,6 +67,7 @@ async fn close_and_delete_queue(rig: &TestNode, id: &str, deletion: Deletion) {
     let queues = [(GENERAL, "general"), (BILLING, "billing")].map(|(id, name)| (id, QueueSettings::named(name)));
     let invoices = Rule {
         name: "invoices".to_owned(),
+        conditions: Default::default(),
         when: "attributes.topic == 'invoice'".to_owned(),
         parts: vec![(1, to(BILLING, 8))],
     };

@@ -9,16 +9,16 @@ use routing::ids::{ConversationId, CustomerId};
 use serde_json::{Value, json};
 use testing::{API_KEY, OWN_TENANT, TestNode, supervisor};
 
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 /// Returns a node whose clock is correct, and the start of a UTC day about 30 days ago.
-async fn rig() -> (TestNode, u64) {
+pub(super) async fn rig() -> (TestNode, u64) {
     let (rig, now_ms) = (crate::tests::rig().await, runtime::clock::now_ms());
     rig.node.began_ms.store(now_ms, Ordering::Relaxed);
     (rig, (now_ms / DAY_MS - 30) * DAY_MS)
 }
 
-fn line(customer: &str, at_ms: u64) -> Value {
+pub(super) fn line(customer: &str, at_ms: u64) -> Value {
     json!({
         "external_id": format!("{customer}-{at_ms}"),
         "contact": {"id": customer, "fields": {"name": "Ann", "email": format!("{customer}@example.org")}},
@@ -35,7 +35,7 @@ fn line(customer: &str, at_ms: u64) -> Value {
     })
 }
 
-async fn import(rig: &TestNode, lines: &[Value]) -> Vec<Value> {
+pub(super) async fn import(rig: &TestNode, lines: &[Value]) -> Vec<Value> {
     let body: Vec<String> = lines.iter().map(Value::to_string).collect();
     let path = protocol::import::path(OWN_TENANT);
     let request = TestNode::request("POST", &path, Some(API_KEY), Some(body.join("\n")));
@@ -47,7 +47,7 @@ fn statuses(results: &[Value]) -> Vec<&str> {
     results.iter().map(|line| line["status"].as_str().unwrap()).collect()
 }
 
-fn id_of(result: &Value) -> ConversationId {
+pub(super) fn id_of(result: &Value) -> ConversationId {
     result["conversation"].as_str().unwrap().parse().unwrap()
 }
 

@@ -263,6 +263,7 @@ async fn unroutable_conversation_is_rejected() {
     let rig = crate::tests::rig().await;
     let wanted = Rule {
         name: "wanted".to_owned(),
+        conditions: Default::default(),
         when: "attributes.wanted".to_owned(),
         parts: vec![(
             1,

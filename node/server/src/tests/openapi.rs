@@ -244,6 +244,9 @@ fn every_operation_is_fully_described() {
         assert!(
             if is_file {
                 bodies[0].ends_with("octet-stream")
+            } else if path == "/v1/events" {
+                BTreeSet::from_iter(bodies.clone())
+                    == BTreeSet::from(["application/cloudevents+json", "application/cloudevents-batch+json"])
             } else if path.ends_with("/import/conversations") {
                 bodies == ["application/x-ndjson"]
             } else {
@@ -354,9 +357,6 @@ fn parameters_that_share_a_name_keep_their_own_schemas() {
     };
     let export = schema("/v1/conversations/{conversation}/export", "format");
     assert!(export.contains("vcon") && !export.contains("csv"), "{export}");
-    let feedback = schema("/v1/reports/feedback", "by");
-    assert!(
-        feedback.contains("topic") && !feedback.contains("interval"),
-        "{feedback}"
-    );
+    let by = schema("/v1/reports/summary", "by");
+    assert!(by.contains("topic") && !by.contains("interval"), "{by}");
 }

@@ -41,7 +41,7 @@ async fn invalid_queue_is_rejected_with_a_pointer() {
     let at = path(&format!("queues/{OTHER}"));
     let refused = rig.admin("PUT", &at, Some(idle.clone())).await;
     assert_eq!(refused.problem(), (422, "policy_rejected"));
-    assert_eq!(refused.json["errors"][0]["pointer"], "/credit");
+    assert_eq!(refused.json["errors"][0]["pointer"], "/order");
     let detail = refused.json["errors"][0]["detail"].as_str().unwrap();
     assert!(detail.starts_with("weights_all_zero: queue `idle`"), "{detail}");
     assert!(before == rig.node.rows_hash());

@@ -93,10 +93,40 @@ async fn several_resources_change_together_or_not_at_all() {
         "{}",
         unknown.text
     );
-    let renamed = rig.admin("GET", &path("/macro"), None).await;
+    let renamed = rig.admin("GET", &path("/mask"), None).await;
     assert_eq!(renamed.problem(), (404, "unknown_kind"));
-    let hint = "`macro` was renamed to `canned_response`";
+    let hint = "`mask` was renamed to `redaction_rule`";
     assert!(renamed.text.contains(hint), "{}", renamed.text);
+}
+
+#[tokio::test]
+async fn validation_errors_point_to_the_field() {
+    let rig = crate::tests::rig().await;
+    let email = json!({ "address": "help@shop.example", "smtp": "mail.shop.example" });
+    let bot = json!({ "url": "https://bot.example", "handoff_queue": QUEUE });
+    let question = json!({ "name": "comment", "type": "text" });
+    for (kind, resource, pointer) in [
+        ("channel", json!({ "channel": "email", "email": email }), "/email/smtp"),
+        ("flow", json!({ "steps": [{}, { "next": "nowhere" }] }), "/steps/1"),
+        (
+            "survey",
+            json!({ "questions": [question, question] }),
+            "/questions/1/name",
+        ),
+        ("bot", bot, "/secret"),
+        (
+            "llm_provider",
+            json!({ "url": "http://169.254.0.1", "model": "m" }),
+            "/url",
+        ),
+    ] {
+        let batch = json!({ "changes": [{ "kind": kind, "name": "x", "resource": resource }] });
+        let refused = rig.admin("POST", &path(""), Some(batch)).await;
+        let expected = format!("/changes/0/resource{pointer}");
+        assert_eq!(refused.json["errors"][0]["pointer"], expected, "{}", refused.text);
+        let refused = rig.admin("PUT", &path(&format!("/{kind}/x")), Some(resource)).await;
+        assert_eq!(refused.json["errors"][0]["pointer"], pointer, "{}", refused.text);
+    }
 }
 
 #[tokio::test]

@@ -150,3 +150,31 @@ async fn replacing_a_user_without_active_does_not_enable_them() {
     let user = scim(&rig, "PUT", &path, json!({"userName": "aiko"})).await.ok();
     assert_eq!(user["active"], false);
 }
+
+#[tokio::test]
+async fn secrets_are_kept_only_while_that_grants_nothing_new() {
+    let rig = rig_with_protocols().await;
+    let author = rig.session_with_role("administrator").await;
+    let tenant = format!("/v1/admin/tenants/{OWN_TENANT}");
+    let keep = format!("{tenant}/login?keep_client_secret=true&keep_scim_token=true");
+    let login = |issuer: &str| json!({"issuer": issuer, "client_id": "kaiwa"});
+    let mut first = login("https://login.example");
+    first["client_secret"] = json!("a-client-secret");
+    first["scim_token"] = json!(TOKEN);
+    rig.call("PUT", &keep, &author.bearer, first).await.ok();
+    rig.call("PUT", &keep, &author.bearer, login("https://login.example"))
+        .await
+        .ok();
+    read(&rig, "Users").await;
+    let status = rig.admin("GET", &format!("{tenant}/login/status"), None).await.ok();
+    assert_eq!(status["has_client_secret"], true);
+
+    let moved = rig
+        .call("PUT", &keep, &author.bearer, login("https://other.example"))
+        .await;
+    assert_eq!(moved.problem(), (422, "invalid"));
+    let access = format!("{tenant}/agents/{}/access", author.agent);
+    rig.admin("PUT", &access, Some(json!({"disabled": true}))).await.ok();
+    let revived = rig.admin("PUT", &keep, Some(login("https://login.example"))).await;
+    assert_eq!(revived.problem(), (422, "invalid"));
+}

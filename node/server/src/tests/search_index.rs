@@ -81,6 +81,15 @@ impl SearchIndex for ObservedIndex {
         self.available()?.search_contacts(tenant, query).await
     }
 
+    async fn scan_facts(
+        &self,
+        tenant: TenantId,
+        filter: &search::Filter,
+        visit: search::FactsVisitor,
+    ) -> Result<(), SearchError> {
+        self.available()?.scan_facts(tenant, filter, visit).await
+    }
+
     async fn purge(&self) -> Result<(), SearchError> {
         self.available()?.purge().await?;
         self.purged.fetch_add(1, Ordering::Relaxed);

@@ -223,7 +223,7 @@ async fn an_unknown_key_causes_one_refetch() {
 #[tokio::test]
 async fn a_sign_in_returns_only_to_this_site() {
     let (rig, provider) = set_up(&json!({})).await;
-    for (return_to, expected) in [("/console", "/console"), ("//example.net", "/inbox")] {
+    for (return_to, expected) in [("/live", "/live"), ("//example.net", "/inbox")] {
         let visit = Visit::begin(&rig, &format!("tenant={OWN_TENANT}&return_to={return_to}")).await;
         let response = browse(
             &rig,

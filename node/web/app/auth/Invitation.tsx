@@ -36,12 +36,13 @@ export function FirstRun({ token }: { token: string }) {
   const setUp: SubmitHandler = (field) => {
     const workspace = field("workspace").trim();
     // A new workspace needs channels and people before its inbox is of use.
-    useFlow.setState({ workspace, returnTo: "/admin" });
+    useFlow.setState({ workspace, returnTo: "/settings/get-started" });
     return accept({
       token,
       workspace,
       name: field("name").trim(),
       email: field("email").trim(),
+      time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
       password: field("password"),
     });
   };

@@ -3,7 +3,7 @@ import { safeReturnTo } from "./returnTo";
 
 const ORIGIN = "https://help.example.com";
 
-test.each(["/inbox/all/12?tag=vip", "/account", "/console", "/admin?page=agents", "/workspace"])(
+test.each(["/inbox/all/12?tag=vip", "/account", "/live?mode=tv", "/settings/people", "/workspace"])(
   "returns to %s",
   (path) => {
     expect(safeReturnTo(path, ORIGIN)).toBe(path);
@@ -20,6 +20,7 @@ test.each([
   "/inbox/../v1/login",
   "/inboxes",
   "/sign-in",
+  "/system",
 ])("refuses %s", (value) => {
   expect(safeReturnTo(value, ORIGIN)).toBeUndefined();
 });

@@ -4,6 +4,6 @@ import { isAppPath } from "@/shell/destinations";
 export function safeReturnTo(value: string | null, origin: string): string | undefined {
   if (!value || !URL.canParse(value, origin)) return undefined;
   const url = new URL(value, origin);
-  const isStaffPage = isAppPath(url.pathname) || ["/workspace", "/console", "/admin"].includes(url.pathname);
+  const isStaffPage = isAppPath(url.pathname) || url.pathname === "/workspace";
   return url.origin === origin && isStaffPage ? url.pathname + url.search : undefined;
 }

@@ -15,6 +15,7 @@ import { ConversationEmail } from "./email/ConversationEmail";
 import { composeEmail } from "./email/compose";
 import { OutgoingEmails } from "./email/OutgoingEmails";
 import { stageFiles } from "./files";
+import { Macros } from "./Macros";
 
 const ICONS = { reply: Reply, note: Lock, whisper: Ear, side: Split };
 const SHORTCUTS = { reply: "r", note: "n", whisper: undefined, side: undefined };
@@ -150,6 +151,7 @@ export function Composer({
           })}
         </TabList>
         {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail)}</span>}
+        {(access.canUpdate || access.canClaim) && <Macros conversation={conversation} isActive={isActive} />}
       </div>
       <TabPanel key={mode} id={mode}>
         {obstacle && (

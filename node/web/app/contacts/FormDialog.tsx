@@ -8,6 +8,7 @@ interface FormDialogProps {
   title: string;
   description?: string;
   submitLabel: string;
+  size?: "md" | "lg";
   isDisabled?: boolean;
   /** The dialog closes when this resolves, and shows the error if it rejects. */
   onSubmit: () => Promise<unknown>;

@@ -26,6 +26,7 @@ import styles from "./Conversation.module.css";
 import { attempt, updateWithUndo } from "./operations";
 import { Viewers } from "./Participants";
 import { SnoozeMenu } from "./pickers";
+import { mostUrgentTarget, SlaCountdown } from "./SlaCountdown";
 import { setAside } from "./unseen";
 import { type Overlay, useActions } from "./useActions";
 import { usePropertyCommands } from "./usePropertyCommands";
@@ -53,6 +54,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const { canUpdate, isHost } = accessTo(conversation, session);
   const { number, subject, channel, epoch, live } = conversation;
   const name = customerName(conversation);
+  const slaTarget = mostUrgentTarget(conversation);
   const menu = sections
     .map((section) => section.filter((item) => item !== primary && item !== snooze))
     .filter((section) => section.length);
@@ -151,6 +153,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         {live && conversation.status === "open" && !conversation.customer_present && (
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
+        {slaTarget && <SlaCountdown target={slaTarget} />}
         {conversation.spam ? (
           <Badge tone="danger">{t("conversation.spam.badge")}</Badge>
         ) : conversation.quarantine ? (

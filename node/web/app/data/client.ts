@@ -41,6 +41,3 @@ export function postOnUnload(path: string, body: object, headers: Record<string,
 /** Posts a file to a conversation exactly once, and returns its ID. Throws an `ApiError`. */
 export const uploadFile = (conversation: string, file: File, options?: UploadOptions) =>
   upload(http, conversation, file, options);
-
-/** Adds an embedder's token to the URL of another staff page. Open the result, but do not put it in an `href`. */
-export const withCredential = (url: string) => (credential.isEmbedded ? `${url}#token=${credential.token}` : url);

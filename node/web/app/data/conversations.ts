@@ -167,6 +167,13 @@ export function customerName({
   return visitor ? t("agent.visitor", { code: visitor[1] }) : customer;
 }
 
+/** Returns whether an entry may start or stop the SLA's next response clock, which no frame reports. */
+function movesSlaClock({ conversation, content }: FrameOf<"entry">): boolean {
+  const targets = getConversation(conversation)?.sla?.targets;
+  const isMessage = content.kind === "message" || content.kind === "file" || content.kind === "merged";
+  return isMessage && Boolean(targets?.some(({ metric }) => metric === "next_response"));
+}
+
 onFrame((frame) => {
   if (frame.type === "conversation") {
     const { type: _type, v: _version, ...conversation } = frame;
@@ -176,8 +183,8 @@ onFrame((frame) => {
   } else if (frame.type === "read") {
     const cached = getConversation(frame.conversation);
     if (cached) write(withReceipt(cached, frame));
-  } else if (frame.type === "entry" && frame.content.kind === "channel_changed") {
-    // No `conversation` frame follows if the channel is all that has changed.
+  } else if (frame.type === "entry" && (frame.content.kind === "channel_changed" || movesSlaClock(frame))) {
+    // No `conversation` frame follows if the channel or that clock is all that has changed.
     refresh({ queryKey: keys.conversation(frame.conversation) });
   } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
     refresh({ queryKey: keys.conversation(frame.conversation) });

@@ -9,7 +9,6 @@ const CLEANUP_TIMEOUT_MS = 2000;
 const LOAD_FOR_MS = 15_000;
 const STRANDED_AFTER_MS = 10 * 60_000;
 
-/** Shared with the supervisor and admin consoles. */
 const otherTabs = new BroadcastChannel("kaiwa:sign-out");
 let loading: Promise<Session | null> | undefined;
 let refusal: ApiError | undefined;

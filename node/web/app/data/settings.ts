@@ -33,6 +33,7 @@ export interface ResourceKinds {
   customer_field: Schemas["CustomField"];
   disposition: Schemas["Disposition"];
   integration: Schemas["Integration"];
+  macro: Schemas["Macro"];
   tag: Schemas["Tag"];
   team: Schemas["Team"];
   webrtc: Schemas["WebRtc"];

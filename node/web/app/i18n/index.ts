@@ -7,7 +7,26 @@ export type Language = keyof typeof LANGUAGES;
 
 /** The areas that are left out of the first load. */
 export const LAZY_CATALOGS = {
+  account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
+  auth: { en: () => import("./en/auth.json"), ja: () => import("./ja/auth.json") },
+  automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
+  conditions: { en: () => import("./en/conditions.json"), ja: () => import("./ja/conditions.json") },
   email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
+  settings: { en: () => import("./en/settings.json"), ja: () => import("./ja/settings.json") },
+  schema: { en: () => import("./en/schema.json"), ja: () => import("./ja/schema.json") },
+  resources: { en: () => import("./en/resources.json"), ja: () => import("./ja/resources.json") },
+  slas: { en: () => import("./en/slas.json"), ja: () => import("./ja/slas.json") },
+  reports: { en: () => import("./en/reports.json"), ja: () => import("./ja/reports.json") },
+  live: { en: () => import("./en/live.json"), ja: () => import("./ja/live.json") },
+  system: { en: () => import("./en/system.json"), ja: () => import("./ja/system.json") },
+  audit: { en: () => import("./en/audit.json"), ja: () => import("./ja/audit.json") },
+  onboarding: { en: () => import("./en/onboarding.json"), ja: () => import("./ja/onboarding.json") },
+  people: { en: () => import("./en/people.json"), ja: () => import("./ja/people.json") },
+  privacy: { en: () => import("./en/privacy.json"), ja: () => import("./ja/privacy.json") },
+  security: { en: () => import("./en/security.json"), ja: () => import("./ja/security.json") },
+  widgets: { en: () => import("./en/widgets.json"), ja: () => import("./ja/widgets.json") },
+  policy: { en: () => import("./en/policy.json"), ja: () => import("./ja/policy.json") },
+  outbound: { en: () => import("./en/outbound.json"), ja: () => import("./ja/outbound.json") },
   mailboxes: { en: () => import("./en/mailboxes.json"), ja: () => import("./ja/mailboxes.json") },
 };
 type Lazy = typeof LAZY_CATALOGS;
@@ -42,6 +61,11 @@ for (const [area, entries] of Object.entries(catalog)) addMessages(area, entries
 /** Loads one of the `LAZY_CATALOGS`. Await it along with the code that uses its messages. */
 export async function loadCatalog(area: keyof Lazy): Promise<void> {
   addMessages(area, (await LAZY_CATALOGS[area][language]()).default);
+}
+
+/** Resolves to a module once the catalogs that it uses have loaded too. */
+export async function withCatalogs<Module>(module: Promise<Module>, ...areas: (keyof Lazy)[]): Promise<Module> {
+  return (await Promise.all([module, ...areas.map(loadCatalog)]))[0];
 }
 
 /** Returns whether the catalog has a key that was built at run time, for example from an error code. */

@@ -9,6 +9,7 @@ import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
 import { Routing } from "./Routing";
+import { Sla } from "./Sla";
 
 /** Lets the transcript load first, and spares external systems while an agent skims through a list. */
 const LOOKUP_DELAY_MS = 150;
@@ -37,6 +38,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   ];
   const sections = [
     <Details key="details" conversation={conversation} />,
+    <Sla key="sla" conversation={conversation} />,
     <Summary key="summary" conversation={conversation} />,
     ...(isSettled ? lookups : [<SkeletonRows key="loading" count={2} />]),
   ];

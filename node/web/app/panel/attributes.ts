@@ -6,6 +6,7 @@ import { humanize } from "@/ui/format";
 const TECHNICAL = new Set([
   "answer_until_ms",
   "cc",
+  "contact_company",
   "external_id",
   "in_call",
   "labelled",
@@ -13,6 +14,7 @@ const TECHNICAL = new Set([
   "model_summary",
   "on_hold",
   "recipient",
+  "sender_address",
   "spam",
   "subject",
   "summary",

@@ -13,7 +13,8 @@ interface Names {
   queueName(id?: string | null): string;
 }
 
-function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): string {
+/** Describes the agents whom one eligibility filter excluded. */
+export function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): string {
   const [kind, ...argument] = predicate.split(":");
   const key = `panel.excluded.${kind}`;
   return isMessageKey(key)

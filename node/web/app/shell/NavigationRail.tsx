@@ -1,23 +1,18 @@
 import { useLocation, useNavigate } from "@tanstack/react-router";
 import { Link } from "react-aria-components";
-import { useSession, withCredential } from "@/data";
+import { useSession } from "@/data";
 import { t } from "@/i18n";
 import { usePageTitle } from "@/ui";
 import styles from "./AppShell.module.css";
 import { useCommands } from "./commands";
-import { destinationsFor, isAppPath } from "./destinations";
-
-/** The consoles are separate pages. Opening one in this tab would disconnect the agent and drop their call. */
-export function openConsole(href: string) {
-  open(withCredential(href), "_blank", "noopener");
-}
+import { destinationsFor } from "./destinations";
 
 /** The links to the areas that the user may open: a rail on a desktop, and a tab bar on a phone. */
 export function NavigationRail() {
   const navigate = useNavigate();
   const destinations = destinationsFor(useSession().permissions);
   const section = useLocation({ select: ({ pathname }) => pathname.split("/")[1] ?? "" });
-  const current = destinations.find(({ sections }) => sections?.includes(section))?.id;
+  const current = destinations.find(({ sections }) => sections.includes(section))?.id;
   usePageTitle(current && t(`shell.nav.${current}`));
   useCommands(
     destinations.map(({ id, href, icon, shortcut }) => ({
@@ -26,41 +21,26 @@ export function NavigationRail() {
       group: t("shell.group.navigation"),
       icon,
       shortcut,
-      run: () => (isAppPath(href) ? navigate({ href }) : openConsole(href)),
+      run: () => navigate({ href }),
     })),
   );
 
   return (
     <nav aria-label={t("shell.nav")} className={styles.rail}>
-      {destinations.map(({ id, href, icon: Icon }) => {
-        const props = { href, className: styles.destination, "data-area": id };
-        const content = (
-          <>
-            <span className={styles.glyph}>
-              <Icon size={18} />
-            </span>
-            {t(`shell.nav.${id}`)}
-          </>
-        );
-        return isAppPath(href) ? (
-          <Link key={id} {...props} aria-current={id === current ? "page" : undefined}>
-            {content}
-          </Link>
-        ) : (
-          <a
-            key={id}
-            {...props}
-            href={href}
-            title={t("shell.newTab")}
-            onClick={(event) => {
-              event.preventDefault();
-              openConsole(href);
-            }}
-          >
-            {content}
-          </a>
-        );
-      })}
+      {destinations.map(({ id, href, icon: Icon }) => (
+        <Link
+          key={id}
+          href={href}
+          className={styles.destination}
+          data-area={id}
+          aria-current={id === current ? "page" : undefined}
+        >
+          <span className={styles.glyph}>
+            <Icon size={18} />
+          </span>
+          {t(`shell.nav.${id}`)}
+        </Link>
+      ))}
     </nav>
   );
 }

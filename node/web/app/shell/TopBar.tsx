@@ -17,6 +17,8 @@ const NewConversationDialog = lazy(async () => ({
   default: (await import("@/conversation/NewConversationDialog")).NewConversationDialog,
 }));
 
+const SetupLink = lazy(async () => ({ default: (await import("@/settings/onboarding/SetupLink")).SetupLink }));
+
 function NewConversation() {
   const isOpen = useNewConversationOpen();
   const setOpen = (open: boolean) => useNewConversationOpen.setState(open, true);
@@ -49,6 +51,7 @@ function NewConversation() {
 export function TopBar() {
   const isPhone = useIsPhone();
   const isAgent = useCan("conversations:handle");
+  const canSetUp = useCan("settings:write");
   const canSearch = destinationsFor(useSession().permissions).some(({ id }) => id === "search");
   const workspace = useDirectory().data?.workspace;
   return (
@@ -61,6 +64,11 @@ export function TopBar() {
         <Isolated>
           <DemoPanel />
         </Isolated>
+        {canSetUp && !isPhone && (
+          <Isolated>
+            <SetupLink />
+          </Isolated>
+        )}
       </div>
       {!isPhone && (
         <div className={styles.search}>

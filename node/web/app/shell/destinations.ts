@@ -1,14 +1,14 @@
 import type { Permission } from "@kaiwa/sdk";
-import { Activity, ChartColumn, Inbox, type LucideIcon, Search, Settings, Users } from "lucide-react";
+import { Activity, ChartColumn, Inbox, type LucideIcon, Search, Settings, Users, Zap } from "lucide-react";
 
 export interface Destination {
-  id: "inbox" | "contacts" | "search" | "live" | "reports" | "settings";
+  id: "inbox" | "contacts" | "search" | "live" | "reports" | "automation" | "settings";
   href: string;
   icon: LucideIcon;
   /** The user needs one of these. */
   permissions: Permission[];
   /** The first path segments of the pages that belong to it. */
-  sections?: string[];
+  sections: string[];
   shortcut?: string;
 }
 
@@ -32,24 +32,42 @@ const DESTINATIONS: Destination[] = [
     shortcut: "g c",
   },
   { id: "search", href: "/search", icon: Search, permissions: CONVERSATIONS, sections: ["search"], shortcut: "g s" },
-  { id: "live", href: "/console", icon: Activity, permissions: ["reports:read"] },
-  { id: "reports", href: "/console?page=reports", icon: ChartColumn, permissions: ["reports:read"] },
-  { id: "settings", href: "/settings/email", icon: Settings, permissions: ["settings:read"], sections: ["settings"] },
-  // The settings for these permissions are all in the admin console.
+  { id: "live", href: "/live", icon: Activity, permissions: ["reports:read"], sections: ["live"], shortcut: "g l" },
+  {
+    id: "reports",
+    href: "/reports",
+    icon: ChartColumn,
+    permissions: ["reports:read"],
+    sections: ["reports"],
+    shortcut: "g r",
+  },
+  {
+    id: "automation",
+    href: "/automation",
+    icon: Zap,
+    permissions: ["settings:read", "content:write", "reports:read"],
+    sections: ["automation"],
+  },
   {
     id: "settings",
-    href: "/admin",
+    href: "/settings",
     icon: Settings,
-    permissions: ["members:read", "security:write", "audit:read", "content:write", "blocklist:write", "data:erase"],
+    permissions: [
+      "settings:read",
+      "members:read",
+      "security:write",
+      "audit:read",
+      "content:write",
+      "blocklist:write",
+      "data:erase",
+    ],
+    sections: ["settings"],
   },
 ];
 
 /** Returns the areas that a user may open, in navigation order. */
 export function destinationsFor(granted: readonly Permission[]): Destination[] {
-  const allowed = DESTINATIONS.filter(({ permissions }) =>
-    permissions.some((permission) => granted.includes(permission)),
-  );
-  return allowed.filter(({ id }, index) => id !== allowed[index - 1]?.id);
+  return DESTINATIONS.filter(({ permissions }) => permissions.some((permission) => granted.includes(permission)));
 }
 
 /** Returns the page that a user starts on. */
@@ -57,7 +75,9 @@ export function homePath(granted: readonly Permission[]): string {
   return destinationsFor(granted)[0]?.href ?? "/account";
 }
 
-/** Returns whether a path is a signed-in page of this application, as opposed to a console or an API route. */
+/** Returns whether a path is a signed-in page of this application, as opposed to an API route. */
 export function isAppPath(path: string): boolean {
-  return /^\/(inbox|conversations|search|contacts|companies|settings|account)($|[/?#])/.test(path);
+  return /^\/(inbox|conversations|search|contacts|companies|live|reports|automation|settings|account)($|[/?#])/.test(
+    path,
+  );
 }

@@ -18,6 +18,8 @@ export * from "./Loading";
 export * from "./Logo";
 export * from "./Menu";
 export type { OptionItem } from "./Option";
+export * from "./Pager";
+export * from "./Panel";
 export * from "./Picker";
 export * from "./Popover";
 export * from "./RelativeTime";

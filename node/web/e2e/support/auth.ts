@@ -34,3 +34,18 @@ export function totp(secret: string, offset: number): string {
   const digest = createHmac("sha1", key).update(counter).digest();
   return String((digest.readUInt32BE(digest.readUInt8(19) & 15) & 0x7fffffff) % 1e6).padStart(6, "0");
 }
+
+/** Opens a menu and selects one of its items. */
+export async function fromMenu(page: Page, menu: string, item: string) {
+  await press(page, menu);
+  await page.getByRole("menuitem", { name: item }).click();
+}
+
+/** Reads a secret or link that a dialog shows once, and closes the dialog. */
+export async function readSecret(page: Page, label: string): Promise<string> {
+  const field = page.getByRole("dialog").getByRole("textbox", { name: label, exact: true });
+  const secret = await field.inputValue();
+  await press(page, "Done");
+  await expect(field).toBeHidden();
+  return secret;
+}

@@ -17,7 +17,7 @@ export function expectText(locator: Locator, text: string | RegExp, timeout = 30
   return expect(locator).toContainText(text, { useInnerText: true, timeout });
 }
 
-/** Like `checkScreen`, for the widget and the consoles: also finds clipped text and covered controls, down to 360 px. */
+/** Like `checkScreen`, for the customer's pages: also finds clipped text and covered controls, down to 360 px. */
 export function checkPage(page: Page, name: string) {
   const sizes = [
     { width: 1200, height: 900 },

@@ -5,17 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { stringify } from "smol-toml";
-import { Api } from "./api";
+import { Api, type Schemas } from "./api";
 import { Mailbox } from "./mailbox";
 import { type Environment, KaiwaNode } from "./node";
 import { KAIWA } from "./programs";
 import { waitFor } from "./wait";
-
-/** Part of the operator's API, which the public OpenAPI description does not cover. */
-interface ClusterStatus {
-  shards: { shard: number; leader: number | null }[];
-  public_urls: Record<string, string>;
-}
 
 /** Real `kaiwa serve` processes on loopback, with one shard for tenants. */
 export class Cluster {
@@ -29,11 +23,16 @@ export class Cluster {
   readonly #encryptionKey = randomBytes(32).toString("base64url");
   #env: Environment = {};
 
-  async start(size: number, env: Environment = {}) {
+  /** Starts nodes that belong to no cluster yet. */
+  async startNodes(size: number, env: Environment = {}) {
     this.#env = env;
     await this.mailbox.start();
     while (this.nodes.length < size) await this.#configureNode();
     await Promise.all(this.nodes.map((node) => node.start("/livez")));
+  }
+
+  async start(size: number, env: Environment = {}) {
+    await this.startNodes(size, env);
     const nodes = this.nodes.map(({ id, clusterAddress }) => ({ id, address: clusterAddress }));
     await this.admin.post("/cluster/init", { nodes });
     await this.#waitUntilReady();
@@ -55,7 +54,7 @@ export class Cluster {
   async leader(tenant: string): Promise<KaiwaNode> {
     const { shard } = await this.admin.get<{ shard: number }>(`/tenants/${tenant}`);
     return waitFor("a leader", async () => {
-      const { shards } = await this.admin.get<ClusterStatus>("/cluster/status");
+      const { shards } = await this.admin.get<Schemas["StatusBody"]>("/cluster/status");
       const leader = shards.find((status) => status.shard === shard)?.leader;
       return this.nodes.find((node) => node.id === leader && node.isRunning);
     });
@@ -97,7 +96,7 @@ export class Cluster {
       await node.waitUntil("/readyz");
       // A page can fail over only to the nodes that its Content Security Policy lists.
       await waitFor(`node ${node.id} to know all public URLs`, async () => {
-        const status = await this.adminOf(node).get<ClusterStatus>("/v1/admin/cluster/status");
+        const status = await this.adminOf(node).get<Schemas["StatusBody"]>("/v1/admin/cluster/status");
         return Object.keys(status.public_urls).length === this.nodes.length;
       });
     }

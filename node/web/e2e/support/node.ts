@@ -4,7 +4,7 @@ import { freePort } from "./network";
 import { KAIWA } from "./programs";
 import { waitFor } from "./wait";
 
-export type Environment = Record<string, string>;
+export type Environment = Record<string, string | undefined>;
 
 /** A child process whose output is captured. */
 export class Process {

@@ -62,6 +62,7 @@ test("each customer receives a delayed survey exactly once across a failover", a
   await page.getByRole("textbox").fill(`My key is ${"k".repeat(40)}`);
   await page.getByRole("button").click();
   await expect(page.getByText("Thank you")).toBeVisible();
-  const feedback = await sue.get(`/v1/reports/feedback?from_ms=${Date.now() - 3_600_000}&until_ms=${Date.now()}`);
-  expect(feedback).toMatchObject({ comments: [{ comments: { why: "My key is ***" } }] });
+  const [from, to] = [-1, 1].map((days) => new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10));
+  const listed = await sue.get(`/v1/reports/conversations?report=satisfaction&metric=comments&from=${from}&to=${to}`);
+  expect(listed).toMatchObject({ conversations: [{ comments: { why: "My key is ***" } }] });
 });

@@ -141,6 +141,12 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejec
             by: format!("queue `{}`", queue.settings.name),
         });
     }
+    if let Some(sla) = d.slas().policies.iter().find(|sla| sla.calendar == Some(id)) {
+        return Err(Rejection::InUse {
+            what: format!("calendar `{}`", row.given.settings.name),
+            by: format!("SLA policy `{}`", sla.name),
+        });
+    }
     d.put_calendar(id, None);
     d.emit(Event::SettingsChanged);
     Ok(d.receipt())

@@ -12,7 +12,7 @@ use crate::event::{Event, Receipt};
 use crate::ids::Millis;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::{Calendar, CalendarSettings, Policy, PolicyVersion, Replaced, RoutingSettings, Rules};
+use crate::settings::{Calendar, CalendarSettings, Policy, PolicyVersion, Replaced, RoutingSettings, Rules, SlaPolicy};
 use crate::state::draft::{Changes, Draft};
 use crate::state::rows::tenant::{Tenant, TenantRows};
 use crate::state::validate;
@@ -46,7 +46,8 @@ pub(crate) fn activate(
         }
     }
     queues(d, policy)?;
-    // Remove calendars after updating the queues, so that no queue still refers to them.
+    slas(d, &policy.slas)?;
+    // Remove calendars after updating the queues and SLAs, so that nothing still refers to them.
     let gone: Vec<_> = d.stored().calendars.keys().copied().collect();
     for id in gone.into_iter().filter(|id| !policy.calendars.contains_key(id)) {
         calendar::remove(d, id)?;
@@ -111,6 +112,28 @@ fn queues(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
         .queues
         .iter()
         .try_for_each(|(id, settings)| queue_settings::check(d, *id, settings))
+}
+
+fn slas(d: &mut Draft<'_>, slas: &[SlaPolicy]) -> Result<(), Rejection> {
+    validate::at_most("number of SLA policies", slas.len(), limits::SLAS_MAX)?;
+    let mut names = BTreeSet::new();
+    for sla in slas {
+        let what = format!("SLA policy `{:.64}`", sla.name);
+        if let Some((_, message)) = sla.validation_error() {
+            return Err(validate::invalid(&what, message));
+        }
+        if !names.insert(&sla.name) {
+            return Err(Rejection::AlreadyExists { what });
+        }
+        sla.queues().try_for_each(|queue| d.queue(queue).map(drop))?;
+        if let Some(calendar) = sla.calendar {
+            d.calendar(calendar)?;
+        }
+    }
+    if d.slas().policies.as_slice() != slas {
+        d.slas_mut().policies = Arc::new(slas.to_vec());
+    }
+    Ok(())
 }
 
 pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Result<Receipt, Rejection> {
@@ -241,6 +264,9 @@ fn replaced(stored: &TenantRows, changes: &Changes) -> Replaced {
     if changes.rules.as_ref().is_some_and(|after| *after != stored.rules) {
         replaced.rules = Some(stored.rules.clone());
     }
+    if (changes.slas.as_ref()).is_some_and(|after| !Arc::ptr_eq(&after.policies, &stored.slas.policies)) {
+        replaced.slas = Some(stored.slas.policies.clone());
+    }
     for (id, after) in &changes.calendars {
         let before = stored.calendars.get(id).map(|row| &row.given.settings);
         if before != after.as_ref().map(|row| &row.given.settings) {
@@ -300,6 +326,7 @@ fn in_force(stored: &TenantRows) -> Policy {
             .collect(),
         rules: stored.rules.rules.clone(),
         fallback: stored.rules.fallback.clone(),
+        slas: stored.slas.policies.to_vec(),
         calendars: stored
             .calendars
             .iter()
@@ -337,6 +364,9 @@ fn undo_version(policy: &mut Policy, replaced: &Replaced) {
     }
     if let Some(Rules { rules, fallback }) = replaced.rules.as_deref() {
         (policy.rules, policy.fallback) = (rules.clone(), fallback.clone());
+    }
+    if let Some(before) = &replaced.slas {
+        policy.slas = before.to_vec();
     }
     for (id, before) in &replaced.calendars {
         let unmade = |settings: &CalendarSettings| Calendar {

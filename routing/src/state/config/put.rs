@@ -81,6 +81,13 @@ pub(crate) fn remove_queue(d: &mut Draft<'_>, id: QueueId) -> Result<Receipt, Re
     if classifications(&d.stored().rules).any(|given| given.queues.contains(&id)) {
         return in_use("routing rules");
     }
+    if d.slas()
+        .policies
+        .iter()
+        .any(|sla| sla.queues().any(|queue| queue == id))
+    {
+        return in_use("an SLA policy");
+    }
     d.put_queue(id, None);
     Ok(d.receipt())
 }
@@ -295,6 +302,8 @@ pub(crate) fn rules(
                 format!("more than one rule is named `{}`", rule.name),
             ));
         }
+        let conditions = rule.conditions.validate(crate::conditions::Usage::RoutingRule);
+        conditions.map_err(|error| validate::invalid("rule conditions", error.to_string()))?;
         validate::length("rule expression", rule.when.len(), limits::RULE_MAX_BYTES)?;
         validate::at_most(
             "number of outcomes in a routing rule",

@@ -131,7 +131,7 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
 
 fn order(order: &Order) -> Result<(), Rejection> {
     match order {
-        Order::StrictPriority => Ok(()),
+        Order::StrictPriority | Order::NearestSlaBreach => Ok(()),
         Order::LinearAging { step_ms } => validate::duration("step_ms", *step_ms),
         Order::AccumulatingPriority { rates } => {
             if rates.iter().all(|rate| *rate == 0) {

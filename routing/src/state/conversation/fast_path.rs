@@ -5,11 +5,13 @@
 //! through [`super::message`], which defines the behavior. The tests check that both paths produce the same results,
 //! events and serialized state.
 
+use super::sla;
 use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::Millis;
 use crate::state::commit::emit_timer_changes;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
 
@@ -39,6 +41,15 @@ impl Tenant {
         if settings.idle_pause_ms > 0 && row.is_call() {
             return None;
         }
+        // A bot's reply is not a response. Its chats qualify only if there are no clocks to keep paused.
+        let is_bot = self.stored.agents.get(&row.stage.agent()?)?.settings.is_bot();
+        let owed = row.tracking.owed;
+        let needs_sla_update = self.stored.slas.review.is_some()
+            || (row.sla().is_some() && (is_bot || owed == OwedResponse::First))
+            || row.alarm(Alarm::Sla).is_some_and(|due_ms| due_ms <= at_ms);
+        if needs_sla_update {
+            return None;
+        }
         let timers: Vec<_> = row.timers().collect();
 
         row.awaiting_reply = *author == Author::Customer;
@@ -53,6 +64,16 @@ impl Tenant {
         }
         let (author, body) = (author.clone(), body.clone());
         told.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
+        if row.awaiting_reply {
+            row.owe_response();
+        } else if !is_bot {
+            row.record_response();
+        }
+        if let Some(current) = row.sla().filter(|_| row.tracking.owed != owed) {
+            let calendar = current.calendar.and_then(|id| self.stored.calendars.get(&id));
+            let context = sla::clock_context(&self.stored.slas, current, calendar, at_ms);
+            sla::follow_message(row, context, told);
+        }
         emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), told);
         Some(Receipt {
             at_ms,

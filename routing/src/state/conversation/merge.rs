@@ -84,6 +84,8 @@ pub(crate) fn demand_attention(d: &mut Draft<'_>, id: ConversationId) -> Result<
         true => snooze::wake(d, id, None)?,
         false => status::reopen(d, id, assignee)?,
     }
-    d.conversation_mut(id)?.awaiting_reply = true;
+    let row = d.conversation_mut(id)?;
+    row.awaiting_reply = true;
+    row.owe_response();
     Ok(())
 }

@@ -107,6 +107,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     if answers {
         agent_has_replied(d, id)?;
     }
+    record_response(d, id, &author)?;
     if author != Author::System {
         idle::broken(d, id)?;
     }
@@ -160,6 +161,7 @@ pub(crate) fn record_customer_message(
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     row.awaiting_reply = true;
+    row.owe_response();
     let (stage, queue, running) = (row.stage, row.queue, row.alarm(Alarm::NoReply).is_some());
     if let (Stage::Assigned { .. }, Some(queue), false) = (stage, queue, running)
         && let Some(no_reply) = &d.queue(queue)?.settings.no_reply
@@ -168,6 +170,17 @@ pub(crate) fn record_customer_message(
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
     }
     Ok(seq)
+}
+
+/// Counts a message to the customer as a response for SLAs if a member of staff wrote it.
+pub(crate) fn record_response(d: &mut Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
+    if let Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) =
+        author
+        && !d.agent(*agent)?.settings.is_bot()
+    {
+        d.conversation_mut(id)?.record_response();
+    }
+    Ok(())
 }
 
 fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {

@@ -360,6 +360,9 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         let due_ms = at_ms.saturating_add(no_reply.after_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
     }
+    if d.conversation(id)?.is_voice_call() && !d.agent(agent)?.settings.is_bot() {
+        d.conversation_mut(id)?.record_response();
+    }
     if awaiting && d.agent(agent)?.settings.is_bot() {
         // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.
         d.conversation_mut(id)?.extras_mut().promised = true;

@@ -295,6 +295,7 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
         },
         Some(by @ Principal::Admin(_)) => Author::Supervisor(by.clone()),
     };
+    message::record_response(d, id, &author)?;
     let body = body.clone();
     d.entry(id, EntryKind::Message { author, body }).map(Some)
 }

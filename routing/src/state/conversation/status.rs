@@ -156,6 +156,9 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<Age
     let row = d.enter(id, Stage::Waiting)?;
     (row.answered, row.customer_spoke) = (answered, customer_spoke);
     row.awaiting_reply = row.service.ended_unanswered;
+    if row.awaiting_reply {
+        row.owe_response();
+    }
     row.entered = row.entered.or(Some(queue));
     row.extras_mut().promised = true;
     row.extras_mut().callback = callback;

@@ -265,3 +265,23 @@ fn largest_result_round_trips() {
         Ok(Some(longest))
     );
 }
+
+#[test]
+fn a_retry_may_find_another_company() {
+    let start = |name: &str, value: &str| {
+        without_node_fields(Command::StartConversation {
+            conversation: ConversationId(1),
+            channel: Channel("email".to_owned()),
+            customer: CustomerId("ann".to_owned()),
+            attributes: [(name.to_owned(), Value::Text(value.to_owned()))].into(),
+            tags: Default::default(),
+            classification: Default::default(),
+            message: None,
+            schedule: None,
+            callback: None,
+        })
+    };
+    let company = crate::conditions::COMPANY;
+    assert_eq!(start(company, "a"), start(company, "b"));
+    assert_ne!(start("plan", "a"), start("plan", "b"));
+}

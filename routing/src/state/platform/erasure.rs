@@ -13,7 +13,7 @@ use crate::rejection::Rejection;
 use crate::state::conversation::close;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
-use crate::state::rows::tenant::TenantRows;
+use crate::state::rows::tenant::{Tenant, TenantRows};
 use crate::state::validate;
 
 /// A change to the tenant's encryption keys, applied once the command has succeeded.
@@ -103,20 +103,42 @@ pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: M
     if before_ms > d.at_ms {
         return Err(validate::invalid("before_ms", "must not be in the future"));
     }
-    let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
-    let ids = d.stored().conversations.iter().map(|(id, _)| *id);
-    let older = ids.take_while(|id| began_ms(id) < before_ms);
-    let evicted = d.stored().tombstones.rows().iter().map(|(id, _)| *id);
-    let evicted = evicted.take_while(|id| began_ms(id) < before_ms);
-    let older = older.chain(evicted.filter(|id| d.base().is_recently_evicted(*id, d.at_ms)));
-    let held = d.base().holds().values().flat_map(|hold| &hold.conversations);
-    let is_expired = |id: &ConversationId| RuleNumber::of(*id) == rule && began_ms(id) < before_ms;
-    let still: BTreeSet<_> = older.chain(held.copied()).filter(is_expired).collect();
+    let still = d.base().exempt_from_purge(rule, before_ms, d.at_ms);
     files::cancel_all(d, |upload| {
-        is_expired(&upload.conversation) && !still.contains(&upload.conversation)
+        is_expired(upload.conversation, rule, before_ms) && !still.contains(&upload.conversation)
     });
     change(d, KeyChange::Before(rule, before_ms, still.into_iter().collect()));
     Ok(d.receipt())
+}
+
+fn started_at_ms(id: ConversationId) -> Millis {
+    (id.0 >> 80) as Millis
+}
+
+fn is_expired(id: ConversationId, rule: RuleNumber, before_ms: Millis) -> bool {
+    RuleNumber::of(id) == rule && started_at_ms(id) < before_ms
+}
+
+impl Tenant {
+    /// Returns the conversations under `rule` that started before `before_ms`, but that a purge at `at_ms` keeps. They
+    /// are open, can still be reopened, or are under a legal hold.
+    pub fn exempt_from_purge(&self, rule: RuleNumber, before_ms: Millis, at_ms: Millis) -> BTreeSet<ConversationId> {
+        let is_old = |id: &ConversationId| started_at_ms(*id) < before_ms;
+        let in_memory = self.stored.conversations.iter().map(|(id, _)| *id).take_while(is_old);
+        let evicted = self
+            .stored
+            .tombstones
+            .rows()
+            .iter()
+            .map(|(id, _)| *id)
+            .take_while(is_old);
+        let held = self.holds().values().flat_map(|hold| &hold.conversations);
+        in_memory
+            .chain(evicted.filter(|id| self.is_recently_evicted(*id, at_ms)))
+            .chain(held.copied())
+            .filter(|id| is_expired(*id, rule, before_ms))
+            .collect()
+    }
 }
 
 pub(super) fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {

@@ -189,6 +189,9 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
         last_seq_for_customer: transcript.last_seq_for_customer,
         ..new_conversation_row(d, &new)
     };
+    if row.replied {
+        row.record_response();
+    }
     row.offers.last_agent = summary.agent;
     row.service.assignee = summary.agent;
     row.tracking.updated_at_ms = closed_at_ms;

@@ -297,7 +297,12 @@ fn post_as_customer(
             let keeps_subject = d.conversation(id)?.triage().original_topic.is_some();
             let applies =
                 |name: &str| name == AUTOMATIC || !(inbound.is_auto_reply() || (keeps_subject && name == SUBJECT));
-            let changes = new.attributes.iter().filter(|(name, _)| applies(name));
+            // The company and the sender describe the first message only.
+            let is_fixed = |name: &str| matches!(name, crate::conditions::COMPANY | crate::conditions::SENDER);
+            let changes = new
+                .attributes
+                .iter()
+                .filter(|(name, _)| applies(name) && !is_fixed(name));
             let changes = changes
                 .map(|(name, value)| (name.clone(), Some(value.clone())))
                 .collect();

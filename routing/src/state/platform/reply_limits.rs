@@ -33,17 +33,7 @@ pub(super) fn try_acquire(d: &mut Draft<'_>, sender: u64, recipient: &str, autho
         _ => ("bot", limits::BOT_EMAILS_PER_DAY_MAX),
     };
     let next = |key: u64, limit: u16, window_ms: u64| {
-        let stored = d.stored().reply_counts.get(&key).map(|count| &**count);
-        let current = d
-            .changes
-            .reply_counts
-            .get(&key)
-            .or(stored)
-            .filter(|count| d.at_ms < count.expires_ms);
-        let count = ReplyCount {
-            sent: current.map_or(1, |count| count.sent.saturating_add(1)),
-            expires_ms: current.map_or(d.at_ms.saturating_add(window_ms), |count| count.expires_ms),
-        };
+        let count = incremented(d, key, window_ms);
         (count.sent <= limit).then_some((key, count))
     };
     let by_recipient = next(key(d, scope, recipient), limit, DAY_MS);
@@ -53,6 +43,28 @@ pub(super) fn try_acquire(d: &mut Draft<'_>, sender: u64, recipient: &str, autho
     };
     d.changes.reply_counts.extend([by_recipient, by_sender]);
     true
+}
+
+/// Counts an occurrence for `address`, and returns the total in its current 24-hour window.
+pub(super) fn count_today(d: &mut Draft<'_>, scope: &str, address: &str) -> u16 {
+    let key = key(d, scope, address);
+    let count = incremented(d, key, DAY_MS);
+    d.changes.reply_counts.insert(key, count);
+    count.sent
+}
+
+fn incremented(d: &Draft<'_>, key: u64, window_ms: u64) -> ReplyCount {
+    let stored = d.stored().reply_counts.get(&key).map(|count| &**count);
+    let current = d
+        .changes
+        .reply_counts
+        .get(&key)
+        .or(stored)
+        .filter(|count| d.at_ms < count.expires_ms);
+    ReplyCount {
+        sent: current.map_or(1, |count| count.sent.saturating_add(1)),
+        expires_ms: current.map_or(d.at_ms.saturating_add(window_ms), |count| count.expires_ms),
+    }
 }
 
 impl Tenant {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::automation::{RULE_KIND, RULES_MAX};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
@@ -104,6 +105,11 @@ pub(crate) fn change(
         d.resources().count(),
         limits::RESOURCES_MAX,
     )?;
+    if changes.iter().any(|change| change.resource.kind == RULE_KIND) {
+        let rules = d.resources().filter(|(id, _)| id.kind == RULE_KIND).count();
+        validate::at_most("number of automation rules", rules, RULES_MAX)?;
+        d.changes.automation = Some(super::automation::Change::RulesSaved);
+    }
     check_dependencies(d, changes)?;
     sign_out_deleted_bots(d, changes)?;
     update_members(d, changes)?;

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ReportFold;
 use super::undo::HandledLeg;
-use crate::event::{Event, UnassignReason};
+use crate::command::Principal;
+use crate::event::{EntryKind, Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::state::rows::conversation::{Conversation, Stage};
 
@@ -123,6 +124,20 @@ impl ReportFold<'_> {
         }
         after.leg = leg.map(Box::new);
         handled
+    }
+
+    /// Returns the agent who applied a macro to the conversation in this command.
+    pub(super) fn macro_user(&self, id: ConversationId) -> Option<AgentId> {
+        self.events.iter().find_map(|event| {
+            if let Event::Entry(entry) = event
+                && entry.conversation == id
+                && let EntryKind::Automation(run) = &entry.kind
+                && let Some(Principal::Agent(agent)) = run.by
+            {
+                return Some(agent);
+            }
+            None
+        })
     }
 
     fn end_of(&self, row: &Conversation, next: Option<AgentId>) -> LegEnd {

@@ -17,6 +17,8 @@ pub struct ConversationSummary {
     pub last_agent: Option<AgentId>,
     /// What the conversation adds to the tag report for each of its tags.
     pub metrics: Metrics,
+    /// The milliseconds from its start to its end, without the time that waits exclude, or `None` until it ends.
+    pub duration_ms: Option<u64>,
 }
 
 fn summarize(row: &Conversation, view: ConversationView) -> ConversationSummary {
@@ -24,6 +26,7 @@ fn summarize(row: &Conversation, view: ConversationView) -> ConversationSummary 
         view,
         last_agent: row.offers.last_agent,
         metrics: tally::metrics(row).unwrap_or_default(),
+        duration_ms: row.service.ended_at_ms.map(|at_ms| row.active_ms(at_ms)),
     }
 }
 

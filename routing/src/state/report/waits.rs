@@ -201,7 +201,7 @@ impl ReportFold<'_> {
         self.begin(before, row, &mut waits);
         let mut finished = None;
         if spoken || (row.is_voice_call() && row.owner().is_some()) {
-            finished = self.end_answered(row, &waits, spoken);
+            finished = self.end_answered(before, row, &waits, spoken);
             (waits.customer, waits.queue) = (None, None);
         } else if row.stage == Stage::Scheduled {
             for (of, wait) in [
@@ -269,11 +269,23 @@ impl ReportFold<'_> {
 
     /// Records in the metrics that the customer's wait ended with an answer. `spoken` is true if the agent wrote a
     /// message, and false if they answered a call. Returns the customer's wait across all queues, if there was one.
-    fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) -> Option<FirstWait> {
+    fn end_answered(
+        &mut self,
+        before: Option<&Conversation>,
+        row: &Conversation,
+        waits: &Waits,
+        spoken: bool,
+    ) -> Option<FirstWait> {
+        // A macro can reply and then resolve or reassign the conversation in the same command.
+        let macro_user = self.macro_user(row.id);
+        let assigned = before
+            .filter(|before| macro_user.is_some() && before.owner() == macro_user)
+            .unwrap_or(row);
         let mut finished = None;
         let (met_ms, target_ms) = (
             // A snooze after the assignment must not shorten the wait before it.
-            (row.stage.assigned_at_ms()).map_or(self.at_ms, |at_ms| at_ms.saturating_add(row.service.snoozed_ms)),
+            (assigned.stage.assigned_at_ms())
+                .map_or(self.at_ms, |at_ms| at_ms.saturating_add(assigned.service.snoozed_ms)),
             self.target_ms(row.queue),
         );
         for (of, wait) in [
@@ -309,7 +321,7 @@ impl ReportFold<'_> {
                 });
                 continue;
             };
-            if let Some(agent) = row.owner() {
+            if let Some(agent) = macro_user.or(row.owner()) {
                 if let Some(queue) = queue {
                     self.told.push(Event::Answered {
                         conversation: row.id,

@@ -21,6 +21,8 @@ pub struct AgentView {
     pub settings: Arc<AgentSettings>,
     /// The agent's current status, such as available, away or offline.
     pub presence: Presence,
+    /// The time at which the agent entered this status. Losing and regaining the connection does not change it.
+    pub presence_since_ms: Millis,
     /// The number of conversations that use the agent's capacity, by channel. It includes pending offers, assignments
     /// and wrap-ups.
     pub load: BTreeMap<Channel, u16>,
@@ -49,6 +51,7 @@ pub struct StreamGap {
 pub(crate) struct Agent {
     pub settings: Arc<AgentSettings>,
     pub presence: Presence,
+    pub presence_since_ms: Millis,
     /// The number of conversations per channel. Channels with none are omitted.
     pub load: BTreeMap<Channel, u16>,
     pub idle_since_ms: Millis,
@@ -90,6 +93,7 @@ impl Agent {
         Self {
             settings,
             presence: Presence::Offline,
+            presence_since_ms: at_ms,
             load: BTreeMap::new(),
             idle_since_ms: at_ms,
             agent_seq: 0,
@@ -210,6 +214,7 @@ impl Agent {
             agent,
             settings: self.settings.clone(),
             presence: self.presence.clone(),
+            presence_since_ms: self.presence_since_ms,
             load: self.load.clone(),
             used: self.used(),
             idle_since_ms: self.idle_since_ms,

@@ -1,8 +1,10 @@
 //! The stored state of a conversation. Message bodies are stored elsewhere, and only a running hash of the transcript
 //! is kept here.
 
+mod activity;
 mod parts;
 pub(crate) mod record;
+mod sla;
 mod tracking;
 mod triage;
 
@@ -77,6 +79,7 @@ pub(crate) enum Alarm {
     InvitationEnd(AgentId),
     DeliveryDeadline,
     AssigneeAbsent,
+    Sla,
 }
 
 /// Rarely used fields of a conversation, which are boxed to keep its row small.
@@ -157,6 +160,7 @@ impl Stage {
         use Alarm::*;
         match self {
             _ if alarm == DeliveryDeadline => true,
+            _ if alarm == Sla => !matches!(self, Self::WrapUp { .. } | Self::Closed { .. }),
             Self::Waiting => matches!(
                 alarm,
                 Escalation(_) | AbandonHold | PreferenceEnd | ExclusionEnd | Relaxation(_) | RingOpens(_)
@@ -265,6 +269,7 @@ impl Conversation {
         let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
         self.last_seq = seq;
         self.tracking.updated_at_ms = at_ms;
+        self.tracking.activity.record(&kind, at_ms);
         if kind.for_customer() {
             self.last_seq_for_customer = seq;
         }
@@ -308,6 +313,7 @@ impl Conversation {
             Alarm::PreferenceEnd => Timer::PreferenceEnd { conversation },
             Alarm::ExclusionEnd => Timer::ExclusionEnd { conversation },
             Alarm::AssigneeAbsent => Timer::AssigneeAbsent { conversation },
+            Alarm::Sla => Timer::Sla { conversation },
             Alarm::Archive => Timer::Archive { conversation },
             Alarm::DeliveryDeadline => Timer::DeliveryDeadline { conversation },
             Alarm::Relaxation(step) => Timer::Relaxation { conversation, step },
@@ -411,6 +417,7 @@ impl Conversation {
             awaits_opening: self.awaits_opening(),
             awaits_pick: self.queueing().awaits_pick,
             skipped_agent: self.queueing().skipped_agent,
+            sla_due_ms: self.sla().and_then(|sla| sla.due_ms()),
         })
     }
 
@@ -473,6 +480,7 @@ impl Conversation {
             awaiting_reply: self.awaiting_reply,
             snoozed_until_ms: self.alarm(Alarm::Scheduled),
             undo_by: self.undo_by(),
+            sla: self.tracking.sla.clone().filter(|_| !self.triage().spam),
         }
     }
 
@@ -584,6 +592,7 @@ impl Conversation {
             || self.assignee() != before.assignee()
             || self.is_live() != before.is_live()
             || self.alarm(Alarm::Scheduled) != before.alarm(Alarm::Scheduled)
+            || self.shows_sla_change(before)
             || self.extras != before.extras
             || !Arc::ptr_eq(&self.attributes, &before.attributes)
             || !Arc::ptr_eq(&self.customer, &before.customer)

@@ -8,9 +8,11 @@ use super::conversation::{Alarm, Conversation, ConversationExtras, Stage};
 use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::limits;
 use crate::settings::AbsentAssignee;
+use crate::sla::{SlaMetric, SlaStatus};
 use crate::state::report::WaitingClass;
 use crate::view::Presence;
 use crate::violation::{Violation, bounded, follows, holds};
@@ -33,6 +35,7 @@ impl Tenant {
                 self.check_owner(row)?;
                 self.check_participants(row)?;
                 self.check_triage(row)?;
+                self.check_sla(row)?;
                 check_alarms(row)?;
                 check_cursors(row)?;
                 check_relaxed(row)?;
@@ -137,6 +140,38 @@ impl Tenant {
             format!("{id} does not follow its queue's `absent_assignee`")
         })?;
         bounded("merged conversations", triage.merged.len(), limits::MERGED_MAX)
+    }
+
+    /// Checks that a conversation has the first matching SLA policy, and that every pending deadline has a timer.
+    fn check_sla(&self, row: &Conversation) -> Result<(), Violation> {
+        let (id, slas) = (row.id, &self.stored.slas);
+        if row.open() && slas.review.is_none() {
+            let expected = slas
+                .policies
+                .iter()
+                .find(|policy| policy.conditions.matches(&row.view().facts()));
+            let actual = row.sla().filter(|sla| sla.has_policy).map(|sla| &sla.policy);
+            holds('H', actual == expected.map(|policy| &policy.name), || {
+                format!("{id} has the SLA policy {actual:?}, expected {expected:?}")
+            })?;
+        }
+        let Some(sla) = row.sla() else { return Ok(()) };
+        for metric in SlaMetric::ALL {
+            let clock = sla.clock(metric);
+            let may_run = row.status() == ConversationStatus::Open;
+            let has_one_result = metric == SlaMetric::NextResponse || clock.met + clock.breached <= 1;
+            holds('H', has_one_result && (may_run || !clock.is_running()), || {
+                format!("{id} is {:?} and has the {metric:?} clock {clock:?}", row.status())
+            })?;
+            let is_pending = matches!(clock.status(), Some(SlaStatus::Active | SlaStatus::AtRisk));
+            let is_armed = row
+                .alarm(Alarm::Sla)
+                .is_some_and(|armed_ms| Some(armed_ms) <= clock.due_ms);
+            holds('I', is_armed || !is_pending, || {
+                format!("{id} has no timer before the deadline of {clock:?}")
+            })?;
+        }
+        Ok(())
     }
 
     /// Checks that each participant and invited agent is permitted in their role and appears only once.

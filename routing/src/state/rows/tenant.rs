@@ -8,6 +8,7 @@ use super::conversation::{Conversation, Stage};
 use super::email_tables::{KnownEmail, ReplyCount};
 use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
+use super::sla::TenantSlas;
 use super::tombstones::Tombstones;
 use crate::archive::Catalog;
 use crate::audit::AuditChain;
@@ -52,12 +53,16 @@ pub(crate) struct TenantRows {
     pub emails: ChunkedMap<u64, KnownEmail>,
     /// The automatic emails that were recently sent, by limit and address.
     pub reply_counts: ChunkedMap<u64, ReplyCount>,
+    pub automation: Arc<super::automation::AutomationProgress>,
+    /// The time until which each recent external event is remembered, by a keyed hash of its source and ID.
+    pub event_ids: ChunkedMap<u64, Millis>,
     pub agents: ChunkedMap<AgentId, Agent>,
     pub streams: ChunkedMap<AgentId, AgentStream>,
     pub windows: ChunkedMap<WindowKey, Window>,
     pub queues: BTreeMap<QueueId, Arc<Queue>>,
     pub skills: Arc<BTreeMap<SkillName, String>>,
     pub rules: Arc<Rules>,
+    pub slas: Arc<TenantSlas>,
     pub routing: Arc<RoutingSettings>,
     pub calendars: BTreeMap<CalendarId, Arc<CalendarRow>>,
     /// The most recent versions of the routing policy, oldest first. Each full or partial change creates a version.
@@ -198,6 +203,11 @@ impl Tenant {
         &self.stored.name
     }
 
+    /// Returns the SLA policies, in evaluation order.
+    pub fn slas(&self) -> &[crate::settings::SlaPolicy] {
+        &self.stored.slas.policies
+    }
+
     /// Returns a snapshot of the tenant's routing data, used to initialize a queue manager. It reflects all of the
     /// tenant's events so far.
     pub fn views(&self) -> Views {
@@ -206,6 +216,7 @@ impl Tenant {
         timers.extend(stored.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
         timers.extend(crate::state::idempotency::expiry_timer(stored.expire_at_ms));
         timers.extend(stored.report.timer());
+        timers.extend(stored.slas.timer());
         timers.extend(self.admission_timers());
         timers.extend(stored.calendars.iter().filter_map(|(id, row)| row.timer(*id)));
         timers.sort_unstable();

@@ -8,9 +8,11 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// The state of an IMAP server whose emails have the UIDs 1 to 3.
+/// The state of an IMAP server.
 #[derive(Default)]
 struct Folder {
+    /// The UIDs of old emails, each after a space. Without them, the folder has recent emails with the UIDs 1 to 3.
+    old: Option<&'static str>,
     /// The beginning of the commands that the server refuses.
     refused: Option<&'static str>,
     oversized: Option<&'static str>,
@@ -27,7 +29,8 @@ impl Folder {
         let words: Vec<_> = command.splitn(5, ' ').collect();
         let data = match words[..] {
             ["SELECT", ..] => "* OK [UIDVALIDITY 1] ok\r\n".to_owned(),
-            ["UID", "SEARCH", ..] => "* SEARCH 1 2 3\r\n".to_owned(),
+            ["UID", "SEARCH", ..] if self.old.is_some() && command.contains("SINCE") => "* SEARCH\r\n".to_owned(),
+            ["UID", "SEARCH", ..] => format!("* SEARCH{}\r\n", self.old.unwrap_or(" 1 2 3")),
             ["UID", "FETCH", uid, ..] => {
                 let raw = format!("From: {uid}@mail.example\r\nSubject: Order {uid}\r\n\r\nHello\r\n");
                 let size = if self.oversized == Some(uid) {
@@ -127,6 +130,16 @@ async fn a_refused_command_is_an_error_that_skips_no_email() {
     folder.lock().refused = None;
     synchronize(&node).await.unwrap();
     assert_eq!(folder.lock().stored.len(), 3);
+}
+
+#[tokio::test]
+async fn old_email_moved_into_an_emptied_folder_is_imported() {
+    let (node, folder) = start().await;
+    for old in [None, Some(""), Some(" 4")] {
+        folder.lock().old = old;
+        synchronize(&node).await.unwrap();
+    }
+    assert_eq!(folder.lock().stored[3..], ["4 (\\Seen)"]);
 }
 
 #[test]

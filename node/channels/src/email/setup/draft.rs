@@ -110,7 +110,11 @@ impl MailboxDraft {
         settings.plus_addressing = input.plus_addressing.or(before.plus_addressing);
         settings.authserv_id = input.authserv_id.or(before.authserv_id).filter(|id| !id.is_empty());
         match self.resource().validation_error() {
-            Some((_, reason)) => Err(Problem::unprocessable("invalid_value", reason)),
+            Some((path, reason)) => Err(Problem::invalid(
+                "invalid_value",
+                path.strip_prefix("email").unwrap_or_default(),
+                reason,
+            )),
             None => Ok(()),
         }
     }
@@ -225,7 +229,19 @@ impl MailboxDraft {
 }
 
 async fn submit(state: &AppState, by: &Identity, changes: Vec<ResourceChange>, note: &str) -> Result<(), Problem> {
-    resource_checks::check(state, by, &changes).await?;
+    resource_checks::check(state, by, &changes)
+        .await
+        .map_err(|mut problem| {
+            // The request's body has the fields of the account's `email` table.
+            for error in &mut problem.errors {
+                let field = error
+                    .pointer
+                    .split_once("/resource/email")
+                    .map(|(_, field)| field.to_owned());
+                error.pointer = field.unwrap_or_default();
+            }
+            problem
+        })?;
     let command = Command::ChangeResources {
         changes,
         by: by.principal(),

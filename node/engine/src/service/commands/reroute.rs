@@ -22,7 +22,8 @@ pub(super) fn may_reopen(command: &Command) -> bool {
     match command {
         Command::PostMessage { author, .. } => *author == Author::Customer,
         Command::UpdateDelivery { status, .. } => matches!(status, routing::channels::DeliveryStatus::Bounced(_)),
-        Command::Reopen { .. }
+        Command::Automation(_)
+        | Command::Reopen { .. }
         | Command::UpdateConversation { .. }
         | Command::MergeConversations { .. }
         | Command::ReceiveMessage { .. }
@@ -74,6 +75,7 @@ async fn classify(
     };
     let query::RuleSet { rules, fallback, .. } = core.query(tenant, query::Rules).await?;
     let situation = RuleContext {
+        message: None,
         attributes: &view.attributes,
         tags: &view.features.tags,
         channel: &view.channel,

@@ -4,7 +4,7 @@ import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { ErrorBoundary, ErrorState, formatDay, SkeletonRows } from "@/ui";
 import { useChannelAccounts, useForeignLanguage } from "../queries";
-import { describeEvent } from "./events";
+import { describeEvent, hasFailed } from "./events";
 import { Message, Time } from "./Message";
 import { authorOf, buildRows, foldEvents, type Row, receiptOf, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
@@ -52,7 +52,10 @@ const Entry = memo(function Entry({ customer, receipt, isEmail, translates, show
       ) : showsMerged && content.kind === "merged" ? (
         <MergedConversation id={content.conversation} title={describeEvent(content, names)} />
       ) : (
-        <p className={styles.event}>
+        <p
+          className={styles.event}
+          data-failed={(content.kind === "automation" && content.results.some(hasFailed)) || undefined}
+        >
           {describeEvent(content, names)} · <Time at={at_ms} />
         </p>
       )}

@@ -1,7 +1,7 @@
 import type { EntryContent, Party, Schemas } from "@kaiwa/sdk";
 import type { useNames } from "@/data";
-import { t } from "@/i18n";
-import { channelLabel, formatDateTime, priorityLabel } from "@/ui";
+import { isMessageKey, t } from "@/i18n";
+import { channelLabel, formatDateTime, humanize, priorityLabel } from "@/ui";
 
 type Names = ReturnType<typeof useNames>;
 
@@ -42,6 +42,34 @@ function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: N
     default:
       return t("conversation.event.unknown");
   }
+}
+
+/** Returns the name of a rule's or macro's action. */
+export function actionLabel(type: string): string {
+  const key = `conversation.automation.${type}`;
+  return isMessageKey(key) ? t(key) : humanize(type);
+}
+
+/** Returns whether an action failed. Leaving an automated email unanswered is intended. */
+export const hasFailed = ({ error }: Pick<Schemas["ActionResult"], "error">) =>
+  Boolean(error && error.code !== "automated_sender");
+
+/** Says why an action was not applied. */
+export function describeActionError(action: string, error: Schemas["ActionError"]): string {
+  const key = `conversation.automation.error.${error.code}`;
+  const reason = isMessageKey(key) ? t(key) : error.detail.replace(/`([^`]*)`/g, "“$1”");
+  return t(`conversation.automation.${hasFailed({ error }) ? "failed" : "skipped"}`, {
+    action: actionLabel(action),
+    reason,
+  });
+}
+
+function describeAutomation({ title, is_macro, by, results }: Schemas["EntryContentAutomation"], names: Names): string {
+  const label = t(`conversation.automation.${is_macro ? "macro" : "rule"}`, { title, name: partyName(by, names) });
+  const outcomes = results.map(({ action, error }) =>
+    error ? describeActionError(action, error) : actionLabel(action),
+  );
+  return t("inbox.filter.chip", { label, value: outcomes.join(", ") });
 }
 
 /** Returns one line about an entry that is not a message. Kinds from a newer server get a generic line. */
@@ -92,10 +120,17 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return t("conversation.event.redacted");
     case "channel_changed":
       return t("conversation.event.channel", { channel: channelLabel(content.channel) });
+    case "sla":
+      return t(`conversation.sla.${content.alert}`, {
+        policy: content.policy,
+        metric: t(`conversation.sla.${content.metric}`),
+      });
     case "merged":
       return t(content.direction === "from" ? "conversation.event.mergedFrom" : "conversation.event.mergedInto", {
         number: content.number,
       });
+    case "automation":
+      return describeAutomation(content, names);
     case "updated":
       return describeUpdate(content, names);
     default:

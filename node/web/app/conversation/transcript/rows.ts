@@ -93,7 +93,7 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
 }
 
 /** Events that carry something an agent must not miss. */
-const PROMINENT = ["merged", "rated", "undelivered", "callback_requested", "channel_changed"];
+const PROMINENT = ["automation", "merged", "rated", "sla", "undelivered", "callback_requested", "channel_changed"];
 const isRoutine = (row?: Row) =>
   row &&
   !row.startsDay &&

@@ -1,6 +1,4 @@
-import account from "./account.json";
 import agent from "./agent.json";
-import auth from "./auth.json";
 import calls from "./calls.json";
 import common from "./common.json";
 import composer from "./composer.json";
@@ -15,9 +13,7 @@ import shell from "./shell.json";
 import ui from "./ui.json";
 
 export default {
-  account,
   agent,
-  auth,
   calls,
   common,
   composer,

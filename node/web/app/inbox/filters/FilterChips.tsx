@@ -1,8 +1,9 @@
 import { ChevronDown, X } from "lucide-react";
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import { Button } from "react-aria-components";
 import { t } from "@/i18n";
 import { Picker } from "@/ui";
+import { ConditionsDialog, ConditionsLabel } from "./conditions";
 import styles from "./Filters.module.css";
 import { type Facet, selectedValues, useFacets, valueLabel } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
@@ -57,8 +58,21 @@ function FacetChip({ facet, value, onChange }: { facet: Facet; value?: string; o
   );
 }
 
+function ConditionsChip({ json, onChange }: { json?: string; onChange: (json: string) => void }) {
+  const [isEditing, setEditing] = useState(false);
+  const label = t("inbox.filter.conditions");
+  return (
+    <Chip label={label} isSet={Boolean(json)} onRemove={() => onChange("")}>
+      <Button className={styles.label} onPress={() => setEditing(true)}>
+        <span className="truncate">{json ? <ConditionsLabel json={json} /> : label}</span>
+      </Button>
+      {isEditing && <ConditionsDialog json={json} onApply={onChange} onClose={() => setEditing(false)} />}
+    </Chip>
+  );
+}
+
 /** Conditions that come from a link or a view, and can only be removed. */
-const FIXED_KEYS = ["text", "mentioned", "spam", "quarantine", "customer", "company"] as const;
+const FIXED_KEYS = ["text", "mentioned", "spam", "quarantine", "sla_at_risk", "customer", "company"] as const;
 
 interface FilterChipsProps {
   filter: Overrides;
@@ -93,6 +107,9 @@ export function FilterChips({ filter, onChange, showUnset, children }: FilterChi
           onChange={(value) => onChange({ [facet.key]: value })}
         />
       ))}
+      {(showUnset || filter.conditions) && (
+        <ConditionsChip json={filter.conditions} onChange={(conditions) => onChange({ conditions })} />
+      )}
     </div>
   );
 }

@@ -10,6 +10,7 @@ const SORTS = [
   { id: "newest", sort: "started", order: "" },
   { id: "oldest", sort: "started", order: "asc" },
   { id: "priority", sort: "priority", order: "" },
+  { id: "sla", sort: "sla_due", order: "asc" },
   { id: "closed", sort: "closed", order: "" },
 ] as const;
 

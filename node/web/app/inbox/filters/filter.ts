@@ -14,8 +14,10 @@ const FILTER_KEYS = [
   "mentioned",
   "spam",
   "quarantine",
+  "sla_at_risk",
   "customer",
   "company",
+  "conditions",
   "sort",
   "order",
 ] as const;

@@ -3,6 +3,7 @@ import clsx from "clsx";
 import { AlarmClock, Lock, Reply } from "lucide-react";
 import { type MouseEvent, memo } from "react";
 import { useHasDraft } from "@/composer/drafts";
+import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, useSession } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -76,6 +77,7 @@ export const ConversationRow = memo(function ConversationRow({
   const { conversation: id, number, channel, subject, priority, started_at_ms, assignee_name: assignee } = conversation;
   const name = customerName(conversation);
   const me = useSession().agent;
+  const slaTarget = mostUrgentTarget(conversation);
   const isUnread = Boolean(conversation.unread) && (conversation.assignee ?? me) === me && !isCurrent;
 
   // The `href` is the permalink, for copying and new tabs. A plain click stays in the current view.
@@ -134,8 +136,11 @@ export const ConversationRow = memo(function ConversationRow({
               className={styles.time}
             />
           </span>
-          <span className={clsx("truncate", subject ? styles.subject : styles.channel)}>
-            {subject || channelLabel(channel)}
+          <span className={styles.line}>
+            <span className={clsx("truncate", styles.grow, subject ? styles.subject : styles.channel)}>
+              {subject || channelLabel(channel)}
+            </span>
+            {slaTarget && <SlaCountdown target={slaTarget} />}
           </span>
           <span className={styles.line}>
             <Preview conversation={conversation} />

@@ -109,7 +109,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           <SelectionSummary key={listKey} selection={selection} filter={filter} hasMore={query.hasNextPage} />
         ) : (
           <>
-            <FilterMenu filter={conditions} onChange={filterBy} />
+            <FilterMenu filter={conditions} viewConditions={filter.conditions} onChange={filterBy} />
             <span className={styles.spacer} />
             <SortMenu filter={filter} onChange={sortBy} />
           </>

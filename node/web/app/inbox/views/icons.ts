@@ -10,6 +10,7 @@ import {
   MessagesSquare,
   OctagonAlert,
   ShieldAlert,
+  Timer,
   UsersRound,
 } from "lucide-react";
 import type { View } from "./queries";
@@ -18,6 +19,7 @@ const ICONS: Record<string, LucideIcon> = {
   mine: Inbox,
   unassigned: CircleDashed,
   mentions: AtSign,
+  "sla-at-risk": Timer,
   snoozed: AlarmClock,
   resolved: CircleCheck,
   spam: OctagonAlert,

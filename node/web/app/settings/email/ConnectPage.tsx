@@ -7,7 +7,7 @@ import { useChannelAccounts } from "@/conversation/queries";
 import { useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { Button, Card, ErrorState, Form, Radio, RadioGroup, SkeletonRows, TextField } from "@/ui";
-import { SettingsPage } from "../SettingsLayout";
+import { SettingsPage } from "../kit";
 import { ConnectionForm } from "./ConnectionForm";
 import styles from "./Mailboxes.module.css";
 import { ensureQueue, LIST_PATH, pathOf, type Settings, signIn, useMailboxes, usePresets } from "./queries";

@@ -4,8 +4,7 @@ import { CircleAlert, CircleCheck, Clock, TriangleAlert } from "lucide-react";
 import { attempt } from "@/conversation/operations";
 import { useDirectory } from "@/data";
 import { t } from "@/i18n";
-import { openConsole } from "@/shell/NavigationRail";
-import { Badge, Banner, Button, formatDateTime } from "@/ui";
+import { Badge, Banner, Button, formatDateTime, LinkButton } from "@/ui";
 import styles from "./Mailboxes.module.css";
 import { ensureQueue, type Mailbox, signIn, useCanEdit } from "./queries";
 
@@ -111,9 +110,9 @@ export function Problems({ mailbox: { name, health, warnings, sign_in_required }
               key={message}
               tone="warning"
               action={
-                <Button size="sm" onPress={() => openConsole("/admin?page=agents")}>
+                <LinkButton size="sm" href="/settings/people">
                   {t("mailboxes.noAgents.fix")}
-                </Button>
+                </LinkButton>
               }
             >
               {t("mailboxes.noAgents")}

@@ -1,5 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
-import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
+import { useNavigate } from "@tanstack/react-router";
+import { Ellipsis, SlidersHorizontal, Trash2 } from "lucide-react";
 import { type ReactElement, useState } from "react";
 import { errorMessage } from "@/data";
 import { t } from "@/i18n";
@@ -9,14 +10,19 @@ import {
   Card,
   ConfirmDialog,
   ErrorState,
+  IconButton,
   LinkButton,
+  Menu,
+  MenuItem,
+  MenuTrigger,
   Properties,
   Property,
   RelativeTime,
   SkeletonRows,
   toast,
 } from "@/ui";
-import { SettingsPage } from "../SettingsLayout";
+import { editPath, SettingsPage, usePageLocation, useResourceList } from "../kit";
+import { ResourceHistory } from "../kit/ResourceActions";
 import { ConnectionForm } from "./ConnectionForm";
 import { DnsCard } from "./DnsCard";
 import { Failures, HealthBadge, Problems } from "./Health";
@@ -36,8 +42,6 @@ import { SenderCard } from "./SenderCard";
 import { parseServer } from "./ServerFields";
 import { Steps } from "./Steps";
 import { TestCard } from "./TestCard";
-
-const ROUTE = "/app/settings/email/mailboxes/$name";
 
 function ConnectionCard({ mailbox, search }: { mailbox: Mailbox; search: string }) {
   const { name, settings, health } = mailbox;
@@ -86,39 +90,54 @@ function ConnectionCard({ mailbox, search }: { mailbox: Mailbox; search: string 
   );
 }
 
-function DeleteCard({ mailbox: { name, settings } }: { mailbox: Mailbox }) {
+function MailboxActions({ mailbox: { name, settings } }: { mailbox: Mailbox }) {
   const navigate = useNavigate();
   const [isConfirming, setConfirming] = useState(false);
+  const canEdit = useCanEdit();
+  const account = useResourceList("channel").data?.find((account) => account.name === name);
   const consequence = t("mailboxes.delete.consequence", { address: settings.address });
   return (
-    <Card
-      title={t("mailboxes.delete")}
-      description={consequence}
-      action={<Button onPress={() => setConfirming(true)}>{t("common.delete")}</Button>}
-    >
+    <>
+      {account && <ResourceHistory kind="channel" saved={account} />}
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
+        <Menu placement="bottom end">
+          <MenuItem icon={SlidersHorizontal} href={editPath("/settings/channels", name)}>
+            {t("settings.advanced")}
+          </MenuItem>
+          {canEdit && (
+            <MenuItem icon={Trash2} isDanger onAction={() => setConfirming(true)}>
+              {t("common.delete")}
+            </MenuItem>
+          )}
+        </Menu>
+      </MenuTrigger>
       <ConfirmDialog
         isDanger
         title={t("mailboxes.delete")}
         confirmLabel={t("common.delete")}
         isOpen={isConfirming}
         onOpenChange={setConfirming}
-        onConfirm={() => deleteMailbox(name).then(() => navigate({ href: LIST_PATH, replace: true }))}
+        onConfirm={() =>
+          deleteMailbox(name).then(() => navigate({ href: LIST_PATH, replace: true, ignoreBlocker: true }))
+        }
       >
         {consequence}
       </ConfirmDialog>
-    </Card>
+    </>
   );
 }
 
 /** A mailbox's health and settings or, with `?setup=`, one of the last steps of its setup. */
-export function MailboxPage(): ReactElement {
-  const { name } = useParams({ from: ROUTE });
-  const { setup, oauth } = useSearch({ from: ROUTE });
+export function MailboxPage({ name }: { name: string }): ReactElement {
+  const query = usePageLocation().search;
+  const setup = (["test", "dns"] as const).find((step) => step === query.get("setup"));
+  const oauth = query.get("oauth") ?? undefined;
   const { data: mailbox, error, refetch } = useMailbox(name);
   const canEdit = useCanEdit();
   if (!mailbox) {
     return (
-      <SettingsPage title={t("shell.settings.email")} back={LIST_PATH}>
+      <SettingsPage title={t("settings.page.email")} back={LIST_PATH}>
         {error ? <ErrorState error={error} onRetry={refetch} /> : <SkeletonRows count={4} />}
       </SettingsPage>
     );
@@ -128,7 +147,11 @@ export function MailboxPage(): ReactElement {
   const isFailing = mailbox.sign_in_required || health.receiving || health.sending || (test && !test.received_ms);
   const isTested = Boolean(test?.received_ms);
   return (
-    <SettingsPage title={mailbox.settings.address} back={LIST_PATH}>
+    <SettingsPage
+      title={mailbox.settings.address}
+      back={LIST_PATH}
+      actions={!setup && <MailboxActions mailbox={mailbox} />}
+    >
       {setup && <Steps current={setup} />}
       {error && <Banner tone="warning">{errorMessage(error)}</Banner>}
       <Problems mailbox={mailbox} oauth={oauth} search={search} />
@@ -137,7 +160,6 @@ export function MailboxPage(): ReactElement {
       {setup !== "dns" && canEdit && <TestCard mailbox={mailbox} isPrimary={setup && !isTested} />}
       {setup === "test" && isFailing && <ConnectionCard mailbox={mailbox} search={search} />}
       {setup !== "test" && <DnsCard mailbox={mailbox} />}
-      {!setup && canEdit && <DeleteCard mailbox={mailbox} />}
       {setup && (
         <div className={styles.buttons}>
           {setup === "test" ? (

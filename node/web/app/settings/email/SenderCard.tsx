@@ -1,49 +1,40 @@
-import { useMutation } from "@tanstack/react-query";
-import { useState } from "react";
 import { Markdown } from "@/conversation/transcript/Markdown";
-import { errorMessage, useSession } from "@/data";
+import { useSession } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, Card, Form, TextField, toast } from "@/ui";
+import { Card, TextField } from "@/ui";
+import { SettingsForm, useForm } from "../kit";
 import styles from "./Mailboxes.module.css";
-import { type Mailbox, type Settings, saveMailbox, useCanEdit } from "./queries";
+import { type Mailbox, saveMailbox, useCanEdit } from "./queries";
 
 /** The sender name and the signature. */
 export function SenderCard({ mailbox }: { mailbox: Mailbox }) {
   const canEdit = useCanEdit();
   const agent = useSession().name;
-  const [changes, setChanges] = useState<Partial<Settings>>();
-  const settings = { ...mailbox.settings, ...changes };
-  const save = useMutation({
-    mutationFn: () => saveMailbox(mailbox.name, settings),
-    onSuccess: () => {
-      setChanges(undefined);
-      toast.success(t("common.saved"));
-    },
+  const form = useForm({
+    saved: { name: mailbox.settings.name ?? "", signature: mailbox.settings.signature ?? "" },
+    save: (sender) => saveMailbox(mailbox.name, { ...mailbox.settings, ...sender }),
+    canEdit,
   });
+  const settings = form.value;
   const values = new Map(Object.entries({ agent, agent_first_name: agent.split(/\s/)[0], mailbox: settings.name }));
   const placeholders = [...values.keys()].map((name) => `{{ ${name} }}`).join(", ");
-  const preview = settings.signature?.replace(/\{\{ *(\w+) *\}\}/g, (all, name: string) => values.get(name) ?? all);
-  const isReadOnly = !canEdit || save.isPending;
+  const preview = settings.signature.replace(/\{\{ *(\w+) *\}\}/g, (all, name: string) => values.get(name) ?? all);
   return (
-    <Card title={t("mailboxes.sender.title")}>
-      <Form onSubmit={() => isReadOnly || save.mutate()}>
+    <SettingsForm form={form}>
+      <Card title={t("mailboxes.sender.title")}>
         <TextField
-          isReadOnly={isReadOnly}
           maxLength={64}
           label={t("mailboxes.sender.name")}
           description={t("mailboxes.sender.nameHint")}
-          value={settings.name ?? ""}
-          onChange={(name) => setChanges({ ...changes, name })}
+          {...form.field("name")}
         />
         <TextField
-          isReadOnly={isReadOnly}
           multiline
           rows={4}
           maxLength={2000}
           label={t("mailboxes.sender.signature")}
           description={t("mailboxes.sender.signatureHint", { placeholders })}
-          value={settings.signature ?? ""}
-          onChange={(signature) => setChanges({ ...changes, signature })}
+          {...form.field("signature")}
         />
         {preview && (
           <figure className={styles.preview}>
@@ -51,15 +42,7 @@ export function SenderCard({ mailbox }: { mailbox: Mailbox }) {
             <Markdown text={preview} />
           </figure>
         )}
-        {save.error && <Banner tone="danger">{errorMessage(save.error)}</Banner>}
-        {canEdit && (
-          <div>
-            <Button type="submit" variant="primary" isDisabled={!changes} isPending={save.isPending}>
-              {t("common.save")}
-            </Button>
-          </div>
-        )}
-      </Form>
-    </Card>
+      </Card>
+    </SettingsForm>
   );
 }

@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, getSession, keys, queryClient, refresh, unwrap, useSession } from "@/data";
+import { api, getSession, keys, queryClient, refresh, unwrap } from "@/data";
+import { newId, useCanWrite } from "../kit";
 
 export type Mailbox = Schemas["MailboxDetails"];
 export type Settings = Schemas["MailboxSettings"];
@@ -20,11 +21,7 @@ const keyOf = (name: string) => [...keys.settings, "mailbox", name];
 const tenantPath = () => ({ tenant: getSession().tenant });
 const paramsOf = (name: string) => ({ path: { ...tenantPath(), name } });
 
-/** A mailbox sends conversations to another system, so changing one also needs `events:read`. */
-export function useCanEdit(): boolean {
-  const { permissions } = useSession();
-  return permissions.includes("settings:write") && permissions.includes("events:read");
-}
+export const useCanEdit = () => useCanWrite("channel");
 
 export function useMailboxes() {
   return useQuery({
@@ -78,8 +75,7 @@ export async function ensureQueue(): Promise<void> {
   // Unlike the admin API's list, the directory includes the queues that the user has no access to.
   if ((await unwrap(api.GET("/v1/directory"))).queues.length) return;
   const path = tenantPath();
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  const queue = `que_${Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+  const queue = newId("que");
   await unwrap(api.PUT(QUEUE, { params: { path: { ...path, queue } }, body: { name: "Support" } }));
   const { rules } = await unwrap(api.GET(RULES, { params: { path } }));
   await unwrap(api.PUT(RULES, { params: { path }, body: { rules, fallback: { queues: [queue] } } }));

@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 use crate::channels::ChannelAddress;
-use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, TransferTarget};
+use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Timer, TransferTarget};
 use crate::event::{Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
 use crate::rejection::Rejection;
-use crate::settings::{AgentSettings, ChannelCapacity, Classification, Membership, NoReply, QueueSettings};
+use crate::settings::{AgentSettings, ChannelCapacity, Classification, Membership, NoReply, QueueSettings, SlaPolicy};
 use crate::state::{State, decide};
 
 const TENANT: TenantId = TenantId(1);
@@ -104,6 +104,13 @@ fn begun() -> State {
 fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
     let row = state.tenant(TENANT)?.stored.conversations.get(&CHAT)?;
     let (conversation, epoch, any) = (CHAT, row.epoch, AgentId((bits & 1).into()));
+    let review = state.tenant(TENANT)?.stored.slas.timer();
+    let sla = row
+        .timers()
+        .find(|due| due.timer == Timer::Sla { conversation } && due.at_ms <= state.at_ms);
+    if let Some(due) = review.or(sla).filter(|_| bits > 64) {
+        return Some(Command::Fire { timer: due.timer });
+    }
     let agent = row.stage.agent().unwrap_or(any);
     let body = |media_type: &str| Body {
         media_type: media_type.to_owned(),
@@ -175,6 +182,20 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             agent,
             by: crate::command::Principal::Admin("key".into()),
         },
+        44 => {
+            let mut policy = state.tenant(TENANT)?.policy();
+            policy.slas = Vec::from_iter((bits > 32).then(|| SlaPolicy {
+                next_response_ms: Some(u64::from(bits) * 100),
+                resolution_ms: Some(60_000),
+                ..SlaPolicy::named("standard")
+            }));
+            Command::ActivatePolicy {
+                policy: Box::new(policy),
+                expected: None,
+                by: crate::command::Principal::Admin("key".into()),
+                note: String::new(),
+            }
+        }
         16..30 => post(Author::Customer),
         _ => post(Author::Agent { agent, epoch }),
     })
@@ -190,7 +211,7 @@ fn long_way(state: &mut State, command: &Command, at_ms: Millis) -> Result<(Rece
 
 #[test]
 fn fast_path_matches_the_general_path() {
-    let steps = prop::collection::vec((0..44u8, any::<u8>(), 0..4u64), 100);
+    let steps = prop::collection::vec((0..45u8, any::<u8>(), 0..4u64), 100);
     let taken = Cell::new(0);
     let tried = TestRunner::new(Config::with_cases(300)).run(&steps, |steps| {
         let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);

@@ -2,14 +2,19 @@
 //!
 //! These fields share one box to keep the row small.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
+use super::activity::Activity;
 use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId};
 use crate::command::Author;
 use crate::ids::{AgentId, Millis, QueueId, Seq};
+use crate::sla::ConversationSla;
 use crate::state::platform::outbox::Outbox;
 use crate::state::report::PackedWaits;
+use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +23,9 @@ pub(crate) struct Tracking {
     pub number: u64,
     /// The time of the last transcript entry or change of a field.
     pub updated_at_ms: Millis,
+    pub activity: Activity,
+    pub owed: OwedResponse,
+    pub sla: Option<Arc<ConversationSla>>,
     queueing: SparseBox<Queueing>,
     waits: PackedWaits,
     delivery: SparseBox<Delivery>,
@@ -80,6 +88,9 @@ impl Tracking {
         Self {
             number,
             updated_at_ms: at_ms,
+            activity: Activity::default(),
+            owed: OwedResponse::First,
+            sla: None,
             queueing: SparseBox::DEFAULT,
             waits: PackedWaits::None,
             delivery: SparseBox::DEFAULT,

@@ -1,0 +1,100 @@
+//! Email that a mailbox sends outside any conversation, such as a scheduled report.
+
+use engine::AppState;
+use lettre::Message;
+use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
+use lettre::message::{Attachment, Body, Mailbox, MultiPart};
+use policy::resources::{ChannelAccount, EmailService};
+use routing::ids::TenantId;
+use runtime::problem::Problem;
+
+pub use super::brand::escape;
+use super::dkim;
+use super::smtp::{SmtpClient, with_ascii_domain};
+use crate::Account;
+use crate::channel::SendResult;
+
+/// An automatic email with one attachment.
+pub struct Notification {
+    /// The recipients' addresses.
+    pub to: Vec<String>,
+    /// The subject.
+    pub subject: String,
+    /// The body as plain text.
+    pub text: String,
+    /// The body as HTML.
+    pub html: String,
+    /// The attachment's file name.
+    pub file_name: String,
+    /// The attachment's media type.
+    pub file_type: &'static str,
+    /// The attachment.
+    pub file: Vec<u8>,
+}
+
+impl Notification {
+    /// Makes one attempt to send the email from the channel account `mailbox`.
+    ///
+    /// # Errors
+    /// Returns an error, without sending anything, if the account or its secrets cannot be read.
+    pub async fn send(self, state: &AppState, tenant: TenantId, mailbox: &str) -> Result<SendResult, Problem> {
+        let resource = state.resource::<ChannelAccount>(tenant, mailbox).await?;
+        let Some((settings, resource)) = resource.and_then(|resource| Some((resource.email.clone()?, resource))) else {
+            return Ok(SendResult::Rejected(format!(
+                "the channel account `{mailbox}` is not a mailbox"
+            )));
+        };
+        let account = Account::load(state, tenant, mailbox, resource)
+            .await?
+            .on_node(state, tenant);
+        let (client, mail) = match (
+            SmtpClient::for_mailbox(&settings, &account),
+            self.compose(&settings, &account),
+        ) {
+            (Ok(client), Ok(mail)) => (client, mail),
+            (Err(error), _) => return Ok(SendResult::Rejected(error.reason)),
+            (_, Err(error)) => return Ok(SendResult::Rejected(error.to_string())),
+        };
+        let outcome = client.send(&mail).await;
+        if outcome.refused.is_empty() {
+            return Ok(outcome.result);
+        }
+        let refused = outcome
+            .refused
+            .into_iter()
+            .map(|one| format!("{}: {}", one.address, one.reason));
+        Ok(SendResult::PartlyAccepted(refused.collect()))
+    }
+
+    fn compose(self, settings: &EmailService, account: &Account) -> anyhow::Result<Message> {
+        let name = Some(settings.name.clone()).filter(|name| !name.is_empty());
+        let own = Mailbox::new(name, with_ascii_domain(&settings.address).parse()?);
+        let mut builder = Message::builder()
+            .message_id(Some(format!(
+                "<notification-{:032x}@{}>",
+                rand::random::<u128>(),
+                own.email.domain()
+            )))
+            .from(own)
+            .subject(self.subject);
+        // Out-of-office replies would arrive in the inbox (RFC 3834).
+        for (name, value) in [
+            ("Auto-Submitted", "auto-generated"),
+            ("X-Auto-Response-Suppress", "All"),
+        ] {
+            builder = builder.raw_header(HeaderValue::new(HeaderName::new_from_ascii_str(name), value.to_owned()));
+        }
+        for address in &self.to {
+            builder = builder.to(Mailbox::new(None, with_ascii_domain(address).parse()?));
+        }
+        let content = Body::new_with_encoding(self.file, ContentTransferEncoding::Base64).unwrap_or_else(Body::new);
+        let attachment = Attachment::new(self.file_name).body(content, ContentType::parse(self.file_type)?);
+        let body = MultiPart::mixed().multipart(MultiPart::alternative_plain_html(self.text, self.html));
+        let mut mail = builder.multipart(body.singlepart(attachment))?;
+        if let Some(signing) = &settings.dkim {
+            let key = account.secrets.get(&signing.secret).map_or("", String::as_str);
+            mail.sign(&dkim::config(signing, key)?);
+        }
+        Ok(mail)
+    }
+}

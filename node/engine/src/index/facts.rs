@@ -1,0 +1,260 @@
+//! Derives a conversation's facts for reports. Waits and durations are those that the state measured for the KPIs.
+
+use protocol::attribute::origin::for_rules;
+use routing::command::{Author, Value};
+use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::ids::{AgentId, Millis};
+use routing::limits::UNDO_CLOSE_MS;
+use routing::sla::SlaMetric;
+use runtime::error::EngineError;
+use runtime::limits::ORDER_TOTAL_MAX;
+
+use crate::measures::{BotFacts, Facts, Wait};
+use crate::query::{Replica, conversation_summary};
+
+/// The attribute in which the widget reports the value of the visitor's cart.
+const CART_TOTAL: &str = "cart_total";
+const TOPIC: &str = "topic";
+const TOPIC_CHARS: usize = 100;
+/// How soon after a reopening a customer's message counts as its cause.
+const REOPENING_MESSAGE_MS: u64 = 60_000;
+
+struct Assignment {
+    agent: AgentId,
+    since_ms: Millis,
+    end: Option<(Millis, UnassignReason)>,
+}
+
+/// Collects the facts that only the transcript has.
+#[derive(Default)]
+pub(super) struct FactsBuilder {
+    assignments: Vec<Assignment>,
+    responder: Option<AgentId>,
+    has_customer_message: bool,
+    /// Whether a supervisor or an API key wrote to the customer.
+    has_supervisor_reply: bool,
+    /// The time of the latest closure that followed a reply.
+    closed_at_ms: Option<Millis>,
+    reopened_at_ms: Option<Millis>,
+    is_reopened: bool,
+}
+
+impl FactsBuilder {
+    pub(super) fn add(&mut self, entry: &Entry) {
+        match &entry.kind {
+            EntryKind::Message { author, .. }
+            | EntryKind::File {
+                author, private: false, ..
+            } => match author {
+                Author::Customer => {
+                    self.is_reopened |= self
+                        .reopened_at_ms
+                        .is_some_and(|at_ms| entry.at_ms <= at_ms + REOPENING_MESSAGE_MS);
+                    self.has_customer_message = true;
+                }
+                Author::Agent { agent, .. } | Author::Participant { agent } => _ = self.responder.get_or_insert(*agent),
+                Author::Supervisor(_) => self.has_supervisor_reply = true,
+                _ => {}
+            },
+            EntryKind::Joined { agent } | EntryKind::TookOver { agent } => {
+                self.end_assignment(entry.at_ms, UnassignReason::Reassigned);
+                self.assignments.push(Assignment {
+                    agent: *agent,
+                    since_ms: entry.at_ms,
+                    end: None,
+                });
+            }
+            EntryKind::Left { reason, .. } => self.end_assignment(entry.at_ms, reason.clone()),
+            EntryKind::Closed { .. } => {
+                self.end_assignment(entry.at_ms, UnassignReason::Closed);
+                let has_reply = self.responder.is_some() || self.has_supervisor_reply;
+                self.closed_at_ms = (self.has_customer_message && has_reply).then_some(entry.at_ms);
+            }
+            EntryKind::Reopened => {
+                // An early reopening is an undo by staff, unless it comes with a message from the customer.
+                self.is_reopened |= self
+                    .closed_at_ms
+                    .is_some_and(|at_ms| entry.at_ms > at_ms + UNDO_CLOSE_MS);
+                self.reopened_at_ms = self.closed_at_ms.and(Some(entry.at_ms));
+            }
+            _ => {}
+        }
+    }
+
+    fn end_assignment(&mut self, at_ms: Millis, reason: UnassignReason) {
+        if let Some(last) = self.assignments.last_mut() {
+            last.end.get_or_insert((at_ms, reason));
+        }
+    }
+
+    /// Returns the part that bots played, and the first person who transferred the conversation.
+    fn handling(&self, is_bot: impl Fn(AgentId) -> bool) -> (Option<BotFacts>, Option<AgentId>) {
+        let (mut bot, mut transferred_by) = (None::<BotFacts>, None::<AgentId>);
+        for Assignment { agent, since_ms, end } in &self.assignments {
+            if is_bot(*agent) {
+                let bot = bot.get_or_insert(BotFacts {
+                    agent: *agent,
+                    is_handed_off: false,
+                    handle_ms: 0,
+                });
+                bot.handle_ms += end.as_ref().map_or(0, |(at_ms, _)| at_ms.saturating_sub(*since_ms));
+                bot.is_handed_off |= end
+                    .as_ref()
+                    .is_some_and(|(_, reason)| *reason != UnassignReason::Closed);
+            } else {
+                if matches!(end, Some((_, UnassignReason::Transferred))) {
+                    transferred_by.get_or_insert(*agent);
+                }
+                if let Some(bot) = &mut bot {
+                    bot.is_handed_off = true;
+                }
+            }
+        }
+        (bot, transferred_by)
+    }
+
+    /// Returns `None` for a conversation that reports leave out.
+    pub(super) fn finish(
+        self,
+        replica: &Replica<'_>,
+        view: &ConversationView,
+        closed_at_ms: Option<Millis>,
+    ) -> Result<Option<Facts>, EngineError> {
+        if view.spam || view.quarantine.is_some() || view.merged_into.is_some() {
+            return Ok(None);
+        }
+        let Some(summary) = conversation_summary(replica, view.conversation)? else {
+            return Ok(None);
+        };
+        let (metrics, agent) = (&summary.metrics, view.assignee.or(summary.last_agent));
+        let (visits, work) = (&metrics.visits, &metrics.work);
+        let has_waited = matches!(view.phase, Phase::Waiting | Phase::Offered)
+            || visits.answered + visits.abandoned + visits.canceled + visits.offline > 0;
+        // Campaign messages and survey invitations count only once the customer answers.
+        if !has_waited && !self.has_customer_message && agent.is_none() {
+            return Ok(None);
+        }
+        // The conversation remembers its last bot even if that has been deleted.
+        let last_bot = view.features.bot.as_ref().map(|state| state.bot);
+        let (bot, transferred_by) = replica.with_tenant(|tenant| {
+            self.handling(|id| last_bot == Some(id) || tenant.agent(id).is_some_and(|agent| agent.settings.is_bot()))
+        })?;
+        // Staff and rules also resolve conversations that need no reply, which the state records as canceled.
+        let is_resolved = metrics.resolved() > 0 || view.outcome == Some(CloseOutcome::Canceled);
+        let feedback = replica.combined_feedback(view.conversation)?;
+        let (attributes, _) = for_rules(&view.attributes);
+        let tags: Vec<String> = view.features.tags.iter().cloned().collect();
+        let topic: Option<String> = match attributes.get(TOPIC) {
+            Some(Value::Text(topic)) => Some(topic.chars().take(TOPIC_CHARS).collect()),
+            _ => None,
+        };
+        Ok(Some(Facts {
+            channel: view.channel.0.clone(),
+            queue: view.queue,
+            team: view.team.clone(),
+            sla_policy: view.sla.as_ref().map(|sla| sla.reported_policy().to_owned()),
+            agent,
+            responder: self.responder,
+            disposition: view.disposition.clone(),
+            topic: topic.filter(|topic| !topic.is_empty() && !tags.contains(topic)),
+            tags,
+            sla: SlaMetric::ALL.map(|metric| view.sla.as_ref()?.clock(metric).is_met()),
+            is_resolved_by_agent: work.resolved_by_agent > 0,
+            is_reopened: self.is_reopened,
+            transferred_by,
+            rating: feedback.rating.or(view.rating),
+            nps: feedback.nps,
+            has_comments: !feedback.comments.is_empty(),
+            bot,
+            cart: attributes.get(CART_TOTAL).copied().and_then(amount),
+            orders: feedback.orders,
+            wait: (visits.answered + visits.abandoned > 0).then_some(Wait {
+                is_answered: visits.answered > 0,
+                within_target: visits.answered_within + visits.abandoned_within > 0,
+                duration_ms: metrics.wait_max_ms,
+            }),
+            first_response_ms: (work.replied > 0).then_some(work.first_reply_ms),
+            resolution_ms: summary.duration_ms.filter(|_| is_resolved),
+            handle_ms: (work.handled > 0).then_some(work.talk_ms),
+            started_at_ms: view.started_at_ms,
+            closed_at_ms,
+            contact: replica.contact_hash(&view.customer)?,
+            id: view.conversation,
+        }))
+    }
+}
+
+fn amount(value: &Value) -> Option<f64> {
+    let amount: f64 = match value {
+        Value::Number(number) => *number as f64,
+        Value::Decimal(number) => number.to_string().parse().ok()?,
+        Value::Text(text) => text.parse().ok()?,
+        Value::Bool(_) => return None,
+    };
+    (amount > 0.0 && amount <= ORDER_TOTAL_MAX).then_some(amount)
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::command::{Body, Principal};
+    use routing::event::CloseOutcome;
+    use routing::ids::{ConversationId, Epoch};
+
+    use super::*;
+
+    fn message(author: Author) -> EntryKind {
+        let body = Body {
+            media_type: "text/plain".to_owned(),
+            text: "Hello".to_owned(),
+        };
+        EntryKind::Message { author, body }
+    }
+
+    fn build(kinds: Vec<EntryKind>) -> FactsBuilder {
+        let mut builder = FactsBuilder::default();
+        for (seq, kind) in (1..).zip(kinds) {
+            builder.add(&Entry {
+                conversation: ConversationId(1),
+                seq,
+                prev_for_customer: 0,
+                at_ms: seq,
+                kind,
+            });
+        }
+        builder
+    }
+
+    #[test]
+    fn a_transfer_counts_for_the_first_person_who_made_one() {
+        let (bot, first, second) = (AgentId(1), AgentId(2), AgentId(3));
+        let turns = [bot, first, second].map(|agent| {
+            [
+                EntryKind::Joined { agent },
+                message(Author::Agent { agent, epoch: Epoch(1) }),
+                EntryKind::Left {
+                    agent,
+                    reason: UnassignReason::Transferred,
+                },
+            ]
+        });
+        assert_eq!(build(turns.concat()).handling(|agent| agent == bot).1, Some(first));
+    }
+
+    #[test]
+    fn a_conversation_that_a_supervisor_answered_can_be_reopened() {
+        let supervisor = Author::Supervisor(Principal::Agent(AgentId(1)));
+        for (author, expected) in [(supervisor, true), (Author::System, false)] {
+            let closed = EntryKind::Closed {
+                outcome: CloseOutcome::Answered,
+            };
+            let kinds = vec![
+                message(Author::Customer),
+                message(author),
+                closed,
+                EntryKind::Reopened,
+                message(Author::Customer),
+            ];
+            assert_eq!(build(kinds).is_reopened, expected);
+        }
+    }
+}

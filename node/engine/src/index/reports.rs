@@ -1,0 +1,284 @@
+//! Answers the queries of reports by scanning the facts in the index.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cluster::codec;
+use parking_lot::Mutex;
+use policy::resources::ReportDimension;
+use routing::ids::{ConversationId, Millis, TenantId};
+use routing::state::Tenant;
+use runtime::error::EngineError;
+use runtime::limits::REPORT_LINES_MAX;
+use search::{Direction, Filter, SearchIndex, Sort, SortKey, TimeField};
+
+use super::indexer::Indexer;
+use super::paging::{index_query, is_incomplete, page_info, query_error};
+use super::pending::Coverage;
+use super::source::ReplicaSource;
+use super::writer::TenantIndex;
+use super::{filter, hits};
+use crate::measures::{Context, Facts, Measure, MeasureConversations, Measurements, ReportMetric, Selection, Tally};
+use crate::query::{ListMeasured, MeasuredPage, Replica, ReportConversation, ReportListOrder};
+use crate::reports::within;
+
+/// A tenant's index, once it is current.
+struct Scanner<'a> {
+    index: &'a dyn SearchIndex,
+    state: Arc<TenantIndex>,
+    tenant: TenantId,
+    was_incomplete: bool,
+}
+
+impl Scanner<'_> {
+    async fn fold<T: Send + 'static>(
+        &self,
+        filter: &Filter,
+        initial: T,
+        add: impl Fn(&mut T, &Facts) + Send + Sync + 'static,
+    ) -> Result<T, EngineError> {
+        let output = Arc::new(Mutex::new(Some(initial)));
+        let shared = Arc::clone(&output);
+        let visit = Arc::new(move |bytes: &[u8]| {
+            let mut output = shared.lock();
+            match (output.as_mut(), codec::decode::<Facts>(bytes, bytes.len())) {
+                (Some(output), Ok(facts)) => add(output, &facts),
+                _ => *output = None,
+            }
+        });
+        let scanned = self.index.scan_facts(self.tenant, filter, visit).await;
+        scanned.map_err(|error| query_error(&self.state, &error))?;
+        let folded = output.lock().take();
+        folded
+            .ok_or_else(|| EngineError::Internal("the search index has invalid facts; run `kaiwa reindex`".to_owned()))
+    }
+
+    fn is_incomplete(&self) -> bool {
+        self.was_incomplete || is_incomplete(&self.state, |progress| progress.lacks_conversations)
+    }
+}
+
+fn between(field: TimeField, from_ms: Millis, until_ms: Millis) -> Filter {
+    Filter::Time {
+        field,
+        from_ms: Some(from_ms),
+        until_ms: Some(until_ms),
+    }
+}
+
+/// Returns the filter for the conversations that can count in a report.
+fn candidates(selection: &Selection) -> Filter {
+    let times =
+        [TimeField::Started, TimeField::Closed].map(|field| between(field, selection.from_ms, selection.until_ms));
+    Filter::And(vec![Filter::Or(times.into()), filter::in_queues(&selection.queues)])
+}
+
+/// A conversation in a list.
+struct Match {
+    id: ConversationId,
+    started_at_ms: Millis,
+    value: f64,
+}
+
+impl Indexer {
+    async fn prepare_scan(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        selection: Selection,
+        measures: &[Measure],
+    ) -> Result<(Scanner<'_>, Context), EngineError> {
+        let read = move |tenant: &Tenant| {
+            let teams = tenant
+                .agents()
+                .map(|view| (view.agent, view.settings.teams.iter().cloned().collect()));
+            let context = Context {
+                selection,
+                teams: teams.collect(),
+                starts: Vec::new(),
+                repeat_window_ms: tenant.fcr_window_ms(),
+            };
+            (tenant.feed().1, context)
+        };
+        let (feed, mut context) = source.read(tenant, move |replica| replica.with_tenant(read)).await?;
+        // A message can be a first response, so deferred text matters too.
+        let wanted = Coverage {
+            metadata: feed,
+            text: feed,
+            contacts: 0,
+        };
+        let (index, state) = self.wait_for(source, tenant, wanted).await?;
+        let was_incomplete = is_incomplete(&state, |progress| progress.lacks_conversations);
+        let scanner = Scanner {
+            index,
+            state,
+            tenant,
+            was_incomplete,
+        };
+        if measures
+            .iter()
+            .any(|measure| measure.metric == ReportMetric::FirstContactResolution)
+        {
+            // A repeat contact counts in whichever queue it arrives.
+            let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
+            let later = between(TimeField::Started, context.selection.from_ms, until_ms);
+            let add =
+                |starts: &mut Vec<(u64, Millis)>, facts: &Facts| starts.push((facts.contact, facts.started_at_ms));
+            let mut starts = scanner.fold(&later, Vec::new(), add).await?;
+            let sorted = tokio::task::spawn_blocking(move || {
+                starts.sort_unstable();
+                starts
+            });
+            context.starts = sorted.await.map_err(|error| EngineError::Internal(error.to_string()))?;
+        }
+        Ok((scanner, context))
+    }
+
+    pub(super) async fn measure(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: &MeasureConversations,
+    ) -> Result<Measurements, EngineError> {
+        let (scanner, context) = self
+            .prepare_scan(source, tenant, request.selection.clone(), &request.measures)
+            .await?;
+        let tally = scanner
+            .fold(
+                &candidates(&request.selection),
+                Tally::new(request.clone(), context),
+                Tally::add,
+            )
+            .await?;
+        let (by, incomplete) = (request.by, scanner.is_incomplete());
+        let finished = source.read(tenant, move |replica| {
+            let measured = tally.finish();
+            within("the number of report rows", measured.rows.len(), REPORT_LINES_MAX)?;
+            let mut names: BTreeMap<String, String> = replica.with_tenant(|tenant| match by {
+                Some(ReportDimension::Agent) => tenant
+                    .agents()
+                    .map(|view| (view.agent.to_string(), view.settings.name.clone()))
+                    .collect(),
+                Some(ReportDimension::Queue) => tenant
+                    .queues()
+                    .map(|view| (view.queue.to_string(), view.settings.name.clone()))
+                    .collect(),
+                _ => BTreeMap::new(),
+            })?;
+            names.retain(|key, _| measured.rows.contains_key(key));
+            Ok(Measurements {
+                names,
+                incomplete,
+                ..measured
+            })
+        });
+        finished.await
+    }
+
+    pub(super) async fn list_measured(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: ListMeasured,
+    ) -> Result<MeasuredPage, EngineError> {
+        let measure = request.measure.clone();
+        let (scanner, context) = self
+            .prepare_scan(
+                source,
+                tenant,
+                request.selection.clone(),
+                std::slice::from_ref(&measure),
+            )
+            .await?;
+        let mut conditions = vec![candidates(&request.selection)];
+        conditions.extend(request.scope.as_ref().map(filter::readable));
+        let add = move |matches: &mut Vec<Match>, facts: &Facts| {
+            matches.extend(measure.sample(facts, &context).map(|sample| Match {
+                id: facts.id,
+                started_at_ms: facts.started_at_ms,
+                value: sample.value,
+            }));
+        };
+        let matches = scanner.fold(&Filter::And(conditions), Vec::new(), add).await?;
+        let incomplete = scanner.is_incomplete();
+        let _turn = self.load_turn().await?;
+        source
+            .read(tenant, move |replica| load_page(replica, &request, matches, incomplete))
+            .await
+    }
+}
+
+fn load_page(
+    replica: &Replica<'_>,
+    request: &ListMeasured,
+    mut matches: Vec<Match>,
+    mut incomplete: bool,
+) -> Result<MeasuredPage, EngineError> {
+    // The sort key only keeps the cursors of different orders apart.
+    let (key, direction) = match request.order {
+        ReportListOrder::Newest => (SortKey::Started, Direction::Descending),
+        ReportListOrder::Highest => (SortKey::Relevance, Direction::Descending),
+        ReportListOrder::Lowest => (SortKey::Relevance, Direction::Ascending),
+    };
+    let rank = |one: &Match| match request.order {
+        ReportListOrder::Newest => one.started_at_ms,
+        // Cursors hold unsigned integers.
+        _ => (1_u64 << 62).saturating_add_signed((one.value * 1_000.0) as i64),
+    };
+    matches.sort_unstable_by_key(|one| one.id);
+    let mut query = index_query(
+        "",
+        Filter::All,
+        Sort { key, direction },
+        (request.cursor.clone(), request.limit),
+    );
+    loop {
+        let page = search::paginate(&query, matches.iter().map(|one| (rank(one), one.id)).collect());
+        let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
+        let (found, used) = hits::load(&page.items, |id| {
+            match load(replica, request, &matches[matches.partition_point(|one| one.id < *id)]) {
+                Err(EngineError::ArchiveCorrupt(_)) => {
+                    incomplete = true;
+                    Ok(None)
+                }
+                loaded => loaded,
+            }
+        })?;
+        if used == page.items.len() {
+            let page = page_info(page, used - found.len(), incomplete);
+            return Ok(MeasuredPage { found, page });
+        }
+        query.limit = used;
+    }
+}
+
+fn load(
+    replica: &Replica<'_>,
+    request: &ListMeasured,
+    found: &Match,
+) -> Result<Option<ReportConversation>, EngineError> {
+    let view = replica.conversation(found.id)?;
+    let Some(view) = view.filter(|view| request.scope.as_ref().is_none_or(|scope| scope.includes(view))) else {
+        return Ok(None);
+    };
+    let summary = replica.summary(&view, request.reader)?;
+    let feedback = replica.combined_feedback(found.id)?;
+    Ok(Some(ReportConversation {
+        id: found.id,
+        number: view.number,
+        value: found.value,
+        title: view
+            .subject()
+            .map(str::to_owned)
+            .or(summary.preview.map(|preview| preview.text)),
+        contact_name: summary.contact_name,
+        status: view.status,
+        channel: view.channel.0.clone(),
+        queue: view.queue,
+        assignee: view.assignee,
+        started_at_ms: view.started_at_ms,
+        rating: feedback.rating.or(view.rating),
+        nps: feedback.nps,
+        comments: feedback.comments,
+    }))
+}

@@ -1,0 +1,16 @@
+//! Reports on conversations, in which every number has a list.
+//!
+//! The search index holds one row of facts per conversation. A [`Measure`] gives each row a value or leaves it out. A
+//! number aggregates these values and its list shows them, so the two cannot disagree.
+
+mod context;
+mod facts;
+mod metric;
+mod tally;
+
+pub(crate) use self::context::Context;
+pub use self::context::{CostRates, Selection};
+pub(crate) use self::facts::{BotFacts, Facts, Wait};
+pub use self::metric::{Measure, ReportMetric};
+pub(crate) use self::tally::Tally;
+pub use self::tally::{MeasureConversations, Measurement, Measurements};

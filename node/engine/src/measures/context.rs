@@ -1,0 +1,113 @@
+//! Which conversations a report covers, and what it needs to know besides their facts.
+
+use std::collections::BTreeMap;
+
+use foldhash::HashMap;
+use policy::resources::ReportDimension;
+use protocol::access::QueueScope;
+use routing::ids::{AgentId, IdBuffer, Millis};
+use serde::{Deserialize, Serialize};
+
+use super::facts::Facts;
+
+/// The conversations that a report covers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Selection {
+    /// The start of the period in Unix milliseconds, inclusive.
+    pub from_ms: Millis,
+    /// The end of the period in Unix milliseconds, exclusive.
+    pub until_ms: Millis,
+    /// The keys that a conversation must all have. A key is an ID, a name, or empty for "none".
+    pub filters: Vec<(ReportDimension, String)>,
+    /// The queues that the caller may see.
+    pub queues: QueueScope,
+    /// What the conversations cost.
+    pub costs: CostRates,
+}
+
+/// The parts of a conversation's cost, in currency units.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct CostRates {
+    /// Each conversation's share of the fixed costs.
+    pub overhead: f64,
+    /// The fixed costs of a period that has no conversation to bear them.
+    pub unallocated: f64,
+    /// The cost of an hour of handle time, excluding that of bots.
+    pub per_handle_hour: f64,
+    /// The cost of a conversation with a bot.
+    pub per_bot_conversation: f64,
+    /// The cost of a conversation, by channel.
+    pub per_conversation: BTreeMap<String, f64>,
+}
+
+pub(crate) struct Context {
+    pub selection: Selection,
+    /// The current teams of each agent.
+    pub teams: HashMap<AgentId, Vec<String>>,
+    /// The contact and the start of each conversation that may be a repeat contact, sorted.
+    pub starts: Vec<(u64, Millis)>,
+    pub repeat_window_ms: u64,
+}
+
+impl Context {
+    /// Calls `visit` with each of a conversation's keys in a dimension, or with the empty key if it has none. `agent` is
+    /// the agent who is credited with it.
+    pub(super) fn for_each_key(
+        &self,
+        facts: &Facts,
+        dimension: ReportDimension,
+        agent: Option<AgentId>,
+        mut visit: impl FnMut(&str),
+    ) {
+        let mut buffer = IdBuffer::default();
+        let names: &[String] = match dimension {
+            ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),
+            ReportDimension::Queue => return visit(facts.queue.map_or("", |id| id.written(&mut buffer))),
+            ReportDimension::Channel => return visit(&facts.channel),
+            ReportDimension::Team => match agent.and_then(|id| self.teams.get(&id)) {
+                Some(teams) if facts.team.is_none() => teams,
+                _ => facts.team.as_slice(),
+            },
+            ReportDimension::Tag | ReportDimension::Topic => &facts.tags,
+            ReportDimension::Disposition => facts.disposition.as_slice(),
+            ReportDimension::Sla => facts.sla_policy.as_slice(),
+        };
+        let topic = facts.topic.as_ref().filter(|_| dimension == ReportDimension::Topic);
+        if names.is_empty() && topic.is_none() {
+            visit("");
+        }
+        for name in names.iter().chain(topic) {
+            visit(name);
+        }
+    }
+
+    pub(super) fn passes_filters(&self, facts: &Facts, agent: Option<AgentId>) -> bool {
+        self.selection.filters.iter().all(|(dimension, wanted)| {
+            let mut has_key = false;
+            self.for_each_key(facts, *dimension, agent, |key| has_key |= key == wanted);
+            has_key
+        })
+    }
+
+    /// Returns whether the contact started another conversation soon after this one was closed.
+    pub(super) fn has_repeat(&self, facts: &Facts) -> bool {
+        facts.closed_at_ms.is_some_and(|closed_at_ms| {
+            let earliest = (facts.contact, closed_at_ms.max(facts.started_at_ms + 1));
+            let latest = (facts.contact, closed_at_ms.saturating_add(self.repeat_window_ms));
+            let next = self.starts.get(self.starts.partition_point(|start| *start < earliest));
+            next.is_some_and(|start| *start <= latest)
+        })
+    }
+
+    pub(super) fn cost(&self, facts: &Facts) -> f64 {
+        let rates = &self.selection.costs;
+        let human_ms = facts
+            .handle_ms
+            .unwrap_or(0)
+            .saturating_sub(facts.bot.map_or(0, |bot| bot.handle_ms));
+        rates.overhead
+            + rates.per_handle_hour * human_ms as f64 / 3_600_000.0
+            + facts.bot.map_or(0.0, |_| rates.per_bot_conversation)
+            + rates.per_conversation.get(&facts.channel).copied().unwrap_or(0.0)
+    }
+}

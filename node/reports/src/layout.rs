@@ -1,0 +1,199 @@
+//! Which metrics each report shows, and how.
+
+use engine::measures::Measure;
+use engine::measures::ReportMetric::{self, *};
+use policy::resources::{ReportDimension, ReportKind, ReportLanguage};
+
+use crate::labels::{api_name, label};
+use crate::model::{ReportColumn, ReportUnit};
+
+pub(crate) fn default_dimension(report: ReportKind) -> ReportDimension {
+    match report {
+        ReportKind::Agents | ReportKind::Workload | ReportKind::Satisfaction | ReportKind::Bots => {
+            ReportDimension::Agent
+        }
+        ReportKind::Teams => ReportDimension::Team,
+        ReportKind::Overview | ReportKind::Queues => ReportDimension::Queue,
+        ReportKind::Channels | ReportKind::Business => ReportDimension::Channel,
+        ReportKind::Tags => ReportDimension::Tag,
+        ReportKind::Sla => ReportDimension::Sla,
+    }
+}
+
+/// Returns a report's main metrics and its other ones.
+pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
+    match report {
+        ReportKind::Overview => [
+            &[
+                Created,
+                Resolved,
+                Unresolved,
+                FirstResponseTime,
+                ResolutionTime,
+                FirstContactResolution,
+                SlaAttainment,
+                Csat,
+            ],
+            &[],
+        ],
+        ReportKind::Agents | ReportKind::Teams => [
+            &[Resolved, FirstResponseTime, HandleTime, Csat],
+            &[
+                Answered,
+                MedianFirstResponseTime,
+                ResolutionTime,
+                FirstContactResolution,
+                Transferred,
+                SlaAttainment,
+            ],
+        ],
+        ReportKind::Queues | ReportKind::Channels | ReportKind::Tags => [
+            &[
+                Created,
+                Answered,
+                Abandoned,
+                ServiceLevel,
+                AverageWait,
+                WaitP90,
+                FirstResponseTime,
+                HandleTime,
+            ],
+            &[
+                LongestWait,
+                ResolutionTime,
+                ResolutionRate,
+                FirstContactResolution,
+                Csat,
+            ],
+        ],
+        ReportKind::Sla => [
+            &[
+                SlaAttainment,
+                SlaMet,
+                SlaBreached,
+                SlaFirstResponse,
+                SlaNextResponse,
+                SlaResolution,
+            ],
+            &[],
+        ],
+        ReportKind::Satisfaction => [
+            &[Csat, Ratings, Nps, NpsAnswers],
+            &[Promoters, Detractors, Comments, PositiveComments, NegativeComments],
+        ],
+        ReportKind::Bots => [
+            &[BotConversations, BotResolutionRate, BotHandoffs, BotCsat],
+            &[BotResolved],
+        ],
+        ReportKind::Business => [
+            &[
+                ConversionRate,
+                Orders,
+                Revenue,
+                RecoveredCarts,
+                LostCarts,
+                Cost,
+                CostPerContact,
+                ReturnOnInvestment,
+            ],
+            &[LostCartValue],
+        ],
+        ReportKind::Workload => [&[], &[]],
+    }
+}
+
+/// Returns a measure's name in the API.
+pub(crate) fn key(measure: &Measure) -> String {
+    match measure.metric {
+        Revenue => format!("revenue.{}", measure.currency),
+        metric => api_name(metric),
+    }
+}
+
+pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLanguage) -> ReportColumn {
+    let Measure { metric, currency } = measure;
+    let unit = match metric {
+        Created | Answered | Unresolved | Abandoned | Resolved | Transferred | SlaMet | SlaBreached | Ratings
+        | NpsAnswers | Promoters | Detractors | Comments | PositiveComments | NegativeComments | BotConversations
+        | BotResolved | BotHandoffs | RecoveredCarts | LostCarts => ReportUnit::Count,
+        AverageWait
+        | WaitP90
+        | LongestWait
+        | FirstResponseTime
+        | MedianFirstResponseTime
+        | ResolutionTime
+        | HandleTime => ReportUnit::Duration,
+        ServiceLevel
+        | ResolutionRate
+        | FirstContactResolution
+        | SlaAttainment
+        | SlaFirstResponse
+        | SlaNextResponse
+        | SlaResolution
+        | Csat
+        | BotResolutionRate
+        | BotCsat
+        | ConversionRate
+        | ReturnOnInvestment => ReportUnit::Percent,
+        Revenue | Cost | CostPerContact => ReportUnit::Money,
+        Nps => ReportUnit::Score,
+        Orders | LostCartValue => ReportUnit::Number,
+    };
+    let higher_is_better = match metric {
+        ServiceLevel
+        | Resolved
+        | ResolutionRate
+        | FirstContactResolution
+        | SlaAttainment
+        | SlaMet
+        | SlaFirstResponse
+        | SlaNextResponse
+        | SlaResolution
+        | Csat
+        | Nps
+        | Promoters
+        | PositiveComments
+        | BotResolved
+        | BotResolutionRate
+        | BotCsat
+        | ConversionRate
+        | Orders
+        | Revenue
+        | RecoveredCarts
+        | ReturnOnInvestment => Some(true),
+        Unresolved
+        | Abandoned
+        | AverageWait
+        | WaitP90
+        | LongestWait
+        | FirstResponseTime
+        | MedianFirstResponseTime
+        | ResolutionTime
+        | HandleTime
+        | Transferred
+        | SlaBreached
+        | Detractors
+        | NegativeComments
+        | BotHandoffs
+        | LostCarts
+        | LostCartValue
+        | Cost
+        | CostPerContact => Some(false),
+        Created | Answered | Ratings | NpsAnswers | Comments | BotConversations => None,
+    };
+    let name = api_name(metric);
+    let title = label(language, &format!("metric.{name}"));
+    ReportColumn {
+        key: key(measure),
+        label: if unit == ReportUnit::Money {
+            format!("{title} ({currency})")
+        } else {
+            title
+        },
+        definition: label(language, &format!("definition.{name}")),
+        unit,
+        currency: (!currency.is_empty()).then(|| currency.clone()),
+        higher_is_better,
+        headline: metrics(report)[0].contains(metric),
+    }
+}

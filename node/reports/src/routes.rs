@@ -1,0 +1,194 @@
+//! The routes of reports and their schedules.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use engine::http::caller::{Administrator, Caller};
+use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::{AppState, Reply};
+use routing::ids::TenantId;
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::export;
+use crate::model::{ReportConversationPage, ReportSummary};
+use crate::params::{ListParams, ReportFormat, SummaryParams};
+use crate::schedule::{ReportDelivery, Schedule};
+use crate::summary::Report;
+
+pub(crate) fn public() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(report_summary))
+        .routes(routes!(report_conversations))
+}
+
+pub(crate) fn admin() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(tenant_report_summary))
+        .routes(routes!(tenant_report_conversations))
+        .routes(routes!(report_schedule_status))
+        .routes(routes!(send_scheduled_report))
+}
+
+/// Retrieves a report on conversations, as JSON or CSV.
+///
+/// It has totals, rows, a time series, a comparison period and the definition of each metric. It covers the caller's
+/// queues, and leaves out spam, quarantine and merged duplicates.
+///
+/// # Errors
+/// Returns `bad_parameter` if a date or the time zone is invalid, and `too_large` for more than 10,000 rows or intervals.
+/// Returns `search_unavailable` if the search index is down or, for CSV, incomplete.
+#[utoipa::path(
+    get, path = "/v1/reports/summary", tag = "reports", params(SummaryParams),
+    responses((status = 200, description = "The report as JSON or CSV.",
+        content((ReportSummary = "application/json"), (String = "text/csv")))),
+    extensions(("x-permission" = json!("reports:read")))
+)]
+async fn report_summary(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    QueryParams(params): QueryParams<SummaryParams>,
+) -> Result<Response, Problem> {
+    let (request, language) = (params.request(), params.language.unwrap_or_default());
+    let kind = request.report;
+    let summary = Report::new(&state, &identity, request).await?.summary(language).await?;
+    let content = match params.format.unwrap_or_default() {
+        ReportFormat::Json => return Ok(Json(summary).into_response()),
+        ReportFormat::Csv => export::rows(&summary, language)?,
+        ReportFormat::SeriesCsv => export::series(&summary, language)?,
+    };
+    let name = export::file_name(kind, &summary);
+    state.audit_change(&identity, "export_report", &name).await?;
+    let headers = [
+        (header::CONTENT_TYPE, export::MEDIA_TYPE.to_owned()),
+        (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),
+    ];
+    Ok((headers, content).into_response())
+}
+
+/// Lists the conversations behind a number of a report.
+///
+/// Pass the report's parameters, and identify the number with `metric`, `row`, `point` and `previous`. The list has only
+/// conversations that the caller may read.
+///
+/// # Errors
+/// Returns the errors of the report, and `bad_parameter` if it has no such number.
+#[utoipa::path(
+    get, path = "/v1/reports/conversations", tag = "reports", params(ListParams),
+    responses((status = 200, body = ReportConversationPage)),
+    extensions(("x-permission" = json!("reports:read")))
+)]
+async fn report_conversations(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    QueryParams(params): QueryParams<ListParams>,
+) -> Reply<ReportConversationPage> {
+    let report = Report::new(&state, &identity, params.request()).await?;
+    Ok(Json(report.list(params).await?))
+}
+
+/// Retrieves a tenant's report on conversations.
+///
+/// # Errors
+/// Returns the errors of `GET /v1/reports/summary`, of which this is the admin equivalent.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/summary", tag = "reports",
+    params(("tenant" = String, Path, description = "The ID of the tenant."), SummaryParams),
+    responses((status = 200, description = "The report as JSON or CSV.",
+        content((ReportSummary = "application/json"), (String = "text/csv")))),
+    extensions(("x-permission" = json!("reports:read")))
+)]
+async fn tenant_report_summary(
+    state: State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+    params: QueryParams<SummaryParams>,
+) -> Result<Response, Problem> {
+    report_summary(state, Caller(admin.within(tenant)), params).await
+}
+
+/// Lists the conversations behind a number of a tenant's report.
+///
+/// # Errors
+/// Returns the errors of `GET /v1/reports/conversations`, of which this is the admin equivalent.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/reports/conversations", tag = "reports",
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ListParams),
+    responses((status = 200, body = ReportConversationPage)),
+    extensions(("x-permission" = json!("reports:read")))
+)]
+async fn tenant_report_conversations(
+    state: State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+    params: QueryParams<ListParams>,
+) -> Reply<ReportConversationPage> {
+    report_conversations(state, Caller(admin.within(tenant)), params).await
+}
+
+/// The progress of a report schedule.
+#[derive(Debug, Serialize, ToSchema)]
+struct ReportScheduleStatus {
+    /// The time of the next attempt in Unix milliseconds, or `null` if the schedule is paused.
+    next_at_ms: Option<u64>,
+    /// The latest scheduled delivery, or `null` if none was due yet.
+    last_delivery: Option<ReportDelivery>,
+}
+
+/// Retrieves the latest and the next delivery of a report schedule.
+///
+/// # Errors
+/// Returns `unknown_resource` if the schedule does not exist.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/report-schedules/{name}", tag = "reports",
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the `report_schedule` resource.")),
+    responses((status = 200, body = ReportScheduleStatus)),
+    extensions(("x-permission" = json!("settings:read")))
+)]
+async fn report_schedule_status(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+) -> Reply<ReportScheduleStatus> {
+    let schedule = Schedule::load(&state, tenant, &name).await?;
+    Ok(Json(ReportScheduleStatus {
+        next_at_ms: schedule.next_attempt(now_ms()).map(|next| next.at_ms),
+        last_delivery: schedule.last,
+    }))
+}
+
+/// A request to send a scheduled report. It has no fields.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SendReportRequest {}
+
+/// Sends a scheduled report now.
+///
+/// It covers the latest complete period, and does not replace the next delivery. The response tells whether the mail
+/// server accepted it.
+///
+/// # Errors
+/// Returns `unknown_resource` if the schedule does not exist, and the errors of exporting its report.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/report-schedules/{name}/send", tag = "reports", request_body = SendReportRequest,
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the `report_schedule` resource.")),
+    responses((status = 200, body = ReportDelivery)),
+    extensions(("x-permission" = json!("settings:write")))
+)]
+async fn send_scheduled_report(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    _: JsonBody<SendReportRequest>,
+) -> Reply<ReportDelivery> {
+    let schedule = Schedule::load(&state, tenant, &name).await?;
+    state
+        .audit_change(&admin.within(tenant), "export_report", &name)
+        .await?;
+    Ok(Json(schedule.send_now(now_ms()).await?))
+}

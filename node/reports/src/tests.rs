@@ -1,0 +1,6 @@
+//! Tests of this crate's routes and scheduler on the in-memory backend.
+
+mod fixture;
+mod lists;
+mod numbers;
+mod schedules;

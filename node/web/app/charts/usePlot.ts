@@ -1,0 +1,42 @@
+import { useEffect, useLayoutEffect, useRef, useState } from "react";
+import uPlot from "uplot";
+import "uplot/dist/uPlot.min.css";
+import { colorToken, plotData, plotOptions } from "./plot";
+import type { ChartProps } from "./types";
+
+/** Draws a chart in the element that gets the `host` ref, and follows its width, the theme and the data. */
+export function usePlot(props: ChartProps) {
+  const host = useRef<HTMLDivElement>(null);
+  const latest = useRef(props);
+  const [plot, setPlot] = useState<uPlot>();
+  useLayoutEffect(() => {
+    latest.current = props;
+  });
+
+  const structure = [props.kind, props.unit, props.height, ...props.series.map(colorToken)].join();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: uPlot reads these options only when it is created.
+  useLayoutEffect(() => {
+    const element = host.current;
+    if (!element) return;
+    const options = plotOptions(element, () => latest.current);
+    const created = new uPlot(options, plotData(latest.current), element);
+    const size = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: options.height }));
+    const theme = new MutationObserver(() => created.redraw());
+    size.observe(element);
+    theme.observe(document.documentElement, { attributeFilter: ["class"] });
+    setPlot(created);
+    return () => {
+      size.disconnect();
+      theme.disconnect();
+      created.destroy();
+    };
+  }, [structure]);
+
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the plot reads these props through `latest`.
+  useEffect(() => {
+    // In the render that changes the structure, `plot` is still the destroyed one.
+    if (plot?.root.isConnected) plot.setData(plotData(latest.current));
+  }, [plot, props.labels, props.series, props.range, props.format]);
+
+  return { host, plot };
+}

@@ -1,0 +1,40 @@
+import { locale, t } from "@/i18n";
+import { useCompanyChoices } from "./companies";
+import { definitionOf, isPrefix, useFields, valueLabel } from "./fields";
+import { type Condition, type Conditions, ORDERING } from "./model";
+
+const alternatives = new Intl.ListFormat(locale, { type: "disjunction" });
+
+/** Returns a function that describes conditions in one sentence. It can name only the companies in `expected`. */
+export function useConditionDescriber(expected: (Conditions | null | undefined)[]) {
+  const conditions = expected.flatMap((value) => [...(value?.all ?? []), ...(value?.any ?? [])]);
+  const fields = useFields();
+  const companies = useCompanyChoices(
+    conditions.flatMap(({ field, values = [] }) => (field === "company" ? values : [])),
+  );
+
+  function describe({ field, operator, values = [] }: Condition): string {
+    const definition = { ...definitionOf(fields, field), ...(field === "company" && { choices: companies }) };
+    const isText = !definition.choices && !ORDERING.includes(operator);
+    return t(`conditions.summary.${operator}`, {
+      field: isPrefix(definition) ? `${definition.label} ${field.slice(definition.id.length)}` : definition.label,
+      values: alternatives.format(
+        values.map((text) => (isText ? t("conditions.quoted", { text }) : valueLabel(definition, text))),
+      ),
+    });
+  }
+  return (value?: Conditions | null): string => {
+    const { all = [], any = [] } = value ?? {};
+    const either = any.map(describe).join(` ${t("conditions.or")} `);
+    const parts = [...all.map(describe), all.length > 0 && any.length > 1 ? `(${either})` : either];
+    return parts.filter(Boolean).join(` ${t("conditions.and")} `);
+  };
+}
+
+/** Describes conditions in one sentence. Returns an empty string if there are none. */
+export const useConditionText = (value?: Conditions | null): string => useConditionDescriber([value])(value);
+
+/** Conditions as a sentence. Without any, it shows `empty`, which defaults to "All conversations". */
+export function ConditionSummary({ value, empty }: { value?: Conditions | null; empty?: string }) {
+  return useConditionText(value) || (empty ?? t("conditions.empty"));
+}

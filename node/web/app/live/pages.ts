@@ -1,0 +1,2 @@
+export { IntradayPage } from "./IntradayPage";
+export { WallboardPage } from "./WallboardPage";

@@ -1,0 +1,23 @@
+import { createRoute } from "@tanstack/react-router";
+import { loadCatalog } from "@/i18n";
+import { readParams } from "@/inbox/filters/filter";
+import { lazyPage } from "@/shell/lazyPage";
+import { appRoute } from "@/shell/routes";
+
+const load = async () => (await Promise.all([import("./pages"), loadCatalog("live")]))[0];
+const getParentRoute = () => appRoute;
+
+export const liveRoutes = [
+  createRoute({
+    getParentRoute,
+    path: "/live",
+    validateSearch: (search: Record<string, unknown>) => readParams(search, ["mode", "agent", "conversation"]),
+    component: lazyPage(load, "WallboardPage"),
+  }),
+  createRoute({
+    getParentRoute,
+    path: "/live/intraday",
+    validateSearch: (search: Record<string, unknown>) => readParams(search, ["day"]),
+    component: lazyPage(load, "IntradayPage"),
+  }),
+] as const;

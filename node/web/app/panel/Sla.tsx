@@ -1,0 +1,39 @@
+import type { Conversation, Schemas } from "@kaiwa/sdk";
+import { Check, Pause, X } from "lucide-react";
+import { SlaCountdown } from "@/conversation/SlaCountdown";
+import { t } from "@/i18n";
+import { Badge, formatDuration, Properties, Property, Section } from "@/ui";
+
+function TargetState({ target }: { target: Schemas["SlaTarget"] }) {
+  const { status, due_ms, remaining_ms } = target;
+  if (due_ms) return <SlaCountdown target={target} />;
+  if (remaining_ms) return <Badge icon={Pause}>{t("panel.sla.paused", { time: formatDuration(remaining_ms) })}</Badge>;
+  const isMet = status === "met";
+  return (
+    <Badge tone={isMet ? "success" : "danger"} icon={isMet ? Check : X}>
+      {t(isMet ? "panel.sla.met" : "panel.sla.missed")}
+    </Badge>
+  );
+}
+
+/** The conversation's SLA policy, with the deadline or result of each target. */
+export function Sla({ conversation: { sla } }: { conversation: Conversation }) {
+  if (!sla?.status) return null;
+  const { policy, business_hours, targets } = sla;
+  return (
+    <Section title={t("panel.sla.title")} collapsible>
+      <Properties>
+        <Property label={t("panel.sla.policy")}>
+          {business_hours ? t("panel.sla.businessHours", { policy }) : policy}
+        </Property>
+        {targets
+          .filter(({ status }) => status)
+          .map((target) => (
+            <Property key={target.metric} label={t(`conversation.sla.${target.metric}`)}>
+              <TargetState target={target} />
+            </Property>
+          ))}
+      </Properties>
+    </Section>
+  );
+}

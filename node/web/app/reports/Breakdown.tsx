@@ -1,0 +1,125 @@
+import { ArrowDown, ArrowUp, ChartColumn } from "lucide-react";
+import { Button, Link } from "react-aria-components";
+import { locale, t } from "@/i18n";
+import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
+import { formatValue } from "./format";
+import { dimensionsOf, type Summary } from "./model";
+import styles from "./Reports.module.css";
+import { useReportUrl } from "./useReportUrl";
+
+const PAGE_SIZE = 25;
+const BY_NAME = "name";
+
+/** The rows of a report. A name filters the report, and a number opens its conversations. */
+export function Breakdown({ summary }: { summary: Summary }) {
+  const { report, query, search, href, go } = useReportUrl();
+  const { metrics, by } = summary;
+  const sort = search.get("sort") ?? metrics[0]?.key;
+  const isAscending = search.get("order") === "asc";
+  const column = metrics.findIndex(({ key }) => key === sort);
+  const sign = isAscending ? 1 : -1;
+  const sorted = summary.rows.toSorted((a, b) => {
+    if (column < 0) return sign * a.label.localeCompare(b.label, locale);
+    const [left, right] = [a.values[column]?.value, b.values[column]?.value];
+    // Rows without data come last in both directions.
+    return left == null || right == null ? Number(left == null) - Number(right == null) : sign * (left - right);
+  });
+  const { rows, pager } = usePager(sorted, PAGE_SIZE, JSON.stringify([query, sort, sign]));
+  const title = t("reports.breakdown");
+
+  function heading(key: string, label: string, definition?: string) {
+    const Arrow = isAscending ? ArrowUp : ArrowDown;
+    const ascends = key === sort ? !isAscending : key === BY_NAME;
+    const button = (
+      <Button className={styles.sort} onPress={() => go({ sort: key, order: ascends ? "asc" : undefined })}>
+        {label}
+        {key === sort && <Arrow size={12} />}
+      </Button>
+    );
+    return (
+      <th
+        key={key}
+        scope="col"
+        data-numeric={key !== BY_NAME || undefined}
+        aria-sort={key === sort ? (isAscending ? "ascending" : "descending") : undefined}
+      >
+        {definition ? <Tooltip content={definition}>{button}</Tooltip> : button}
+      </th>
+    );
+  }
+
+  function cells(values: Summary["current"]["totals"], row?: string) {
+    return metrics.map((metric, index) => {
+      const { value, conversations } = values[index] ?? {};
+      const text = value == null ? "–" : formatValue(metric, value);
+      return (
+        <td key={metric.key} data-numeric className={value || conversations ? undefined : styles.muted}>
+          {conversations ? (
+            <Link className={styles.number} href={href({ list: metric.key, row })}>
+              {text}
+            </Link>
+          ) : (
+            text
+          )}
+        </td>
+      );
+    });
+  }
+
+  const groupings = dimensionsOf(report).map((id) => ({
+    id,
+    label: id === by ? summary.by_label : t(`reports.by.${id}`),
+  }));
+  return (
+    <Panel
+      title={title}
+      action={
+        <Select
+          size="sm"
+          aria-label={t("reports.groupBy")}
+          items={groupings}
+          value={by}
+          onChange={(id) => go({ by: id })}
+        />
+      }
+    >
+      {rows.length ? (
+        <Table label={title} className={styles.breakdown}>
+          <thead>
+            <tr>
+              {heading(BY_NAME, summary.by_label)}
+              {metrics.map(({ key, label, definition }) => heading(key, label, definition))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ key, label, values }) => (
+              <tr key={key}>
+                <th scope="row">
+                  <Link className={styles.name} href={href({ [by]: key })}>
+                    <span aria-hidden>
+                      {by === "agent" && key && (
+                        <Avatar name={label} size="sm" kind={report === "bots" ? "bot" : "person"} />
+                      )}
+                      {by === "channel" && <ChannelIcon channel={key} />}
+                    </span>
+                    <span className="truncate">{label}</span>
+                  </Link>
+                </th>
+                {cells(values, key)}
+              </tr>
+            ))}
+          </tbody>
+          <tfoot>
+            <tr>
+              <th scope="row">{t("reports.total")}</th>
+              {cells(summary.current.totals)}
+            </tr>
+          </tfoot>
+        </Table>
+      ) : (
+        <EmptyState compact icon={ChartColumn} title={t("reports.empty")} description={t("reports.empty.hint")} />
+      )}
+      {pager}
+    </Panel>
+  );
+}

@@ -1,0 +1,66 @@
+import type { Schemas } from "@kaiwa/sdk";
+import type { ReactNode } from "react";
+import { Link } from "react-aria-components";
+import { errorMessage, useNames } from "@/data";
+import { locale, t } from "@/i18n";
+import { Loaded } from "@/settings/kit";
+import { Banner, Button, ChannelIcon, EmptyState } from "@/ui";
+import type { useReportConversations } from "./queries";
+import styles from "./Reports.module.css";
+import { useReportUrl } from "./useReportUrl";
+
+export type Listed = Schemas["ReportConversation"];
+
+interface ConversationListProps {
+  result: ReturnType<typeof useReportConversations>;
+  emptyTitle: string;
+  renderText: (conversation: Listed) => ReactNode;
+  renderValue: (conversation: Listed) => ReactNode;
+}
+
+export function ConversationList({ result, emptyTitle, renderText, renderValue }: ConversationListProps) {
+  const { agentName, queueName } = useNames();
+  const { timeZone } = useReportUrl();
+  const time = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
+  const details = ({ number, contact_name, queue, assignee, started_at_ms }: Listed) =>
+    [`#${number}`, contact_name, queue && queueName(queue), assignee && agentName(assignee), time.format(started_at_ms)]
+      .filter(Boolean)
+      .join(" · ");
+  return (
+    <Loaded query={result}>
+      {({ pages }) => (
+        <>
+          {pages.some(({ incomplete }) => incomplete) && <Banner tone="warning">{t("reports.incomplete")}</Banner>}
+          {!pages[0]?.total && <EmptyState compact title={emptyTitle} />}
+          <ul className={styles.list}>
+            {pages
+              .flatMap(({ conversations }) => conversations)
+              .map((conversation) => (
+                <li key={conversation.id}>
+                  <Link href={`/conversations/${conversation.number}`}>
+                    <ChannelIcon channel={conversation.channel} />
+                    <div>
+                      {renderText(conversation)}
+                      <p className={styles.details}>{details(conversation)}</p>
+                    </div>
+                    <div className={styles.value}>{renderValue(conversation)}</div>
+                  </Link>
+                </li>
+              ))}
+          </ul>
+          {result.isFetchNextPageError && <Banner tone="danger">{errorMessage(result.error)}</Banner>}
+          {result.hasNextPage && (
+            <Button
+              size="sm"
+              className={styles.more}
+              isPending={result.isFetchingNextPage}
+              onPress={() => result.fetchNextPage()}
+            >
+              {t("common.loadMore")}
+            </Button>
+          )}
+        </>
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,100 @@
+import { Check, X } from "lucide-react";
+import { useState } from "react";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { Badge, Banner, Select, Sheet, StatusBadge } from "@/ui";
+import { Answers, Scores } from "./Comments";
+import { ConversationList, type Listed } from "./ConversationList";
+import { formatPeriod, formatValue, pointLabels } from "./format";
+import type { Metric, Summary } from "./model";
+import { useReportConversations } from "./queries";
+import styles from "./Reports.module.css";
+import { useReportUrl } from "./useReportUrl";
+
+const ORDERS = ["newest", "highest", "lowest"] as const;
+
+/** The conversations behind the number that the URL identifies, if any. */
+export function ConversationsSheet({ summary }: { summary: Summary }) {
+  const { search, go } = useReportUrl();
+  const metric = summary.metrics.find(({ key }) => key === search.get("list"));
+  const close = () => go({ list: undefined, row: undefined, point: undefined, previous: undefined });
+  return (
+    metric && (
+      <Sheet isOpen title={metric.label} className={styles.sheet} onOpenChange={close}>
+        <Conversations key={metric.key} summary={summary} metric={metric} />
+      </Sheet>
+    )
+  );
+}
+
+function Conversations({ summary, metric }: { summary: Summary; metric: Metric }) {
+  const { report, query, search } = useReportUrl();
+  const readsAll = useCan("conversations:read");
+  // The conversations that need attention come first.
+  const worstFirst = metric.higher_is_better && !metric.currency && metric.unit !== "number" ? "lowest" : "highest";
+  const [order, setOrder] = useState<(typeof ORDERS)[number]>(metric.unit === "count" ? "newest" : worstFirst);
+  const row = search.get("row") ?? undefined;
+  const point = search.has("point") ? Number(search.get("point")) : undefined;
+  const previous = search.has("previous");
+  const result = useReportConversations({ ...query, metric: metric.key, row, point, previous, order, limit: 50 });
+
+  const period = (previous && summary.previous) || summary.current;
+  const group = summary.rows.find(({ key }) => key === row);
+  const values = row !== undefined ? group?.values : point !== undefined ? period.series[point]?.values : period.totals;
+  const number = values?.[summary.metrics.indexOf(metric)];
+  const total = result.data?.pages[0]?.total;
+  const hidden = readsAll || !number || total === undefined ? 0 : number.conversations - total;
+  const scope = [group?.label, point === undefined ? formatPeriod(period) : pointLabels(summary, period)[point]];
+  const isFeedback = report === "satisfaction" || metric.key.endsWith("csat");
+
+  function renderValue({ value, status, rating, nps }: Listed) {
+    if (isFeedback) return <Scores rating={rating} nps={nps} />;
+    if (metric.unit === "count") return <StatusBadge status={status} />;
+    if (metric.currency) return formatValue({ ...metric, unit: "money" }, value);
+    if (metric.unit !== "percent") return formatValue(metric, value);
+    return (
+      <Badge icon={value ? Check : X} tone={value ? "success" : "danger"}>
+        {t(value ? "common.yes" : "common.no")}
+      </Badge>
+    );
+  }
+  const renderText = ({ title, comments }: Listed) =>
+    isFeedback && Object.keys(comments).length ? (
+      <Answers comments={comments} />
+    ) : (
+      <p className="truncate">
+        <bdi>{title ?? t("reports.untitled")}</bdi>
+      </p>
+    );
+
+  return (
+    <>
+      <div className={styles.reading}>
+        <p>
+          <strong>{number?.value == null ? "–" : formatValue(metric, number.value)}</strong>{" "}
+          {scope.filter(Boolean).join(" · ")}
+        </p>
+        <p className={styles.muted}>{metric.definition}</p>
+        {hidden > 0 && <Banner tone="info">{t("reports.hidden", { count: hidden })}</Banner>}
+      </div>
+      <div className={styles.listHeader}>
+        <span role="status">{total !== undefined && t("reports.conversations", { count: total })}</span>
+        {metric.unit !== "count" && (
+          <Select
+            size="sm"
+            aria-label={t("reports.order")}
+            items={ORDERS.map((id) => ({ id, label: t(`reports.order.${id}`) }))}
+            value={order}
+            onChange={setOrder}
+          />
+        )}
+      </div>
+      <ConversationList
+        result={result}
+        emptyTitle={t("reports.noConversations")}
+        renderText={renderText}
+        renderValue={renderValue}
+      />
+    </>
+  );
+}

@@ -1,0 +1,95 @@
+import { useMutation } from "@tanstack/react-query";
+import { BookOpen, CalendarClock, ChartLine, Code, Download, Table2 } from "lucide-react";
+import { useState } from "react";
+import { saveFile } from "@/contacts/actions";
+import { apiFetch, errorMessage } from "@/data";
+import { language, t } from "@/i18n";
+import { CopyField, useCanWrite } from "@/settings/kit";
+import { Button, Dialog, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger, Sheet, toast, useIsPhone } from "@/ui";
+import type { Summary } from "./model";
+import styles from "./Reports.module.css";
+import { toSearch, useReportUrl } from "./useReportUrl";
+
+export function Definitions({ summary }: { summary: Summary }) {
+  const { report } = useReportUrl();
+  const [isOpen, setOpen] = useState(false);
+  const title = t("reports.definitions");
+  const trigger = { icon: BookOpen, onPress: () => setOpen(true) };
+  const isPhone = useIsPhone();
+  return (
+    <>
+      {isPhone ? (
+        <IconButton {...trigger} label={title} />
+      ) : (
+        <Button {...trigger} variant="ghost">
+          {title}
+        </Button>
+      )}
+      <Sheet title={title} className={styles.sheet} isOpen={isOpen} onOpenChange={setOpen}>
+        <dl tabIndex={0} className={styles.definitions}>
+          {summary.metrics.map(({ key, label, definition }) => (
+            <div key={key}>
+              <dt>{label}</dt>
+              <dd>{definition}</dd>
+            </div>
+          ))}
+          <div>
+            <dt>{t("reports.counting")}</dt>
+            <dd>{t(report === "workload" ? "reports.counting.workload" : "reports.counting.conversations")}</dd>
+          </div>
+        </dl>
+      </Sheet>
+    </>
+  );
+}
+
+export function ExportMenu({ summary }: { summary: Summary }) {
+  const { report, query } = useReportUrl();
+  const canSchedule = useCanWrite("report_schedule");
+  const [showsApi, setShowsApi] = useState(false);
+  const pathOf = (format: string) => `/v1/reports/summary?${toSearch({ ...query, language, format })}`;
+  const download = useMutation({
+    mutationFn: async (format: "csv" | "series_csv") => {
+      const content = await (await apiFetch(pathOf(format))).blob();
+      saveFile(`${report}${format === "csv" ? "" : `_by_${summary.interval}`}_${query.from}_${query.to}.csv`, content);
+    },
+    onError: (error) => toast.error(errorMessage(error)),
+  });
+  return (
+    <>
+      <MenuTrigger>
+        <Button icon={Download} isPending={download.isPending}>
+          {t("reports.export")}
+        </Button>
+        <Menu placement="bottom end" disabledKeys={summary.incomplete ? ["rows", "series"] : []}>
+          <MenuItem id="rows" icon={Table2} onAction={() => download.mutate("csv")}>
+            {t("reports.export.rows")}
+          </MenuItem>
+          <MenuItem id="series" icon={ChartLine} onAction={() => download.mutate("series_csv")}>
+            {t("reports.export.series")}
+          </MenuItem>
+          <MenuSeparator />
+          {canSchedule && (
+            <MenuItem id="schedule" icon={CalendarClock} href={`/reports/schedules/new?${toSearch(query)}`}>
+              {t("reports.export.schedule")}
+            </MenuItem>
+          )}
+          <MenuItem id="api" icon={Code} onAction={() => setShowsApi(true)}>
+            {t("reports.export.api")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      <Dialog
+        title={t("reports.export.api")}
+        description={t("reports.export.api.hint")}
+        isOpen={showsApi}
+        onOpenChange={setShowsApi}
+      >
+        <CopyField
+          label={t("reports.export.command")}
+          value={`curl -H "Authorization: Bearer $KAIWA_API_KEY" '${location.origin}${pathOf("csv")}'`}
+        />
+      </Dialog>
+    </>
+  );
+}

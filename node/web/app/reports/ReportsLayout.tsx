@@ -1,0 +1,114 @@
+import { useMatch, useNavigate } from "@tanstack/react-router";
+import {
+  Bot,
+  CalendarClock,
+  Clock,
+  Coins,
+  Layers,
+  LayoutDashboard,
+  Lock,
+  MessagesSquare,
+  Smile,
+  Tags,
+  Timer,
+  TrendingUp,
+  User,
+  Users,
+} from "lucide-react";
+import { type ReactElement, useEffect } from "react";
+import { Link } from "react-aria-components";
+import { useCan } from "@/data";
+import { t } from "@/i18n";
+import { PageContext } from "@/settings/kit";
+import styles from "@/settings/Settings.module.css";
+import { NotFoundPage } from "@/shell/StatusPages";
+import { EmptyState, useIsPhone } from "@/ui";
+import { CostsPage } from "./CostsPage";
+import { DIMENSIONS } from "./model";
+import { ReportPage } from "./ReportPage";
+import { SchedulesPage } from "./SchedulesPage";
+
+const PAGES = [
+  { id: "overview", group: "conversations", icon: LayoutDashboard },
+  { id: "queues", group: "conversations", icon: Layers },
+  { id: "channels", group: "conversations", icon: MessagesSquare },
+  { id: "tags", group: "conversations", icon: Tags },
+  { id: "agents", group: "people", icon: User },
+  { id: "teams", group: "people", icon: Users },
+  { id: "workload", group: "people", icon: Clock },
+  { id: "bots", group: "people", icon: Bot },
+  { id: "sla", group: "results", icon: Timer },
+  { id: "satisfaction", group: "results", icon: Smile },
+  { id: "business", group: "results", icon: TrendingUp },
+  { id: "schedules", group: "manage", icon: CalendarClock },
+  { id: "costs", group: "manage", icon: Coins },
+] as const;
+
+/** The URL parameters that carry over from one report to another. */
+const SHARED = new Set(["period", "from", "to", "compare", "time_zone", ...DIMENSIONS]);
+
+/** The navigation and the current page of Reports. A phone shows one of the two at a time. */
+export function ReportsLayout(): ReactElement {
+  const match = useMatch({ strict: false });
+  const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
+  const search = new URLSearchParams(match.search as Record<string, string>);
+  const shared = new URLSearchParams([...search].filter(([name]) => SHARED.has(name)));
+  const navigate = useNavigate();
+  const isPhone = useIsPhone();
+  const canRead = useCan("reports:read");
+  const canManage = useCan("settings:read");
+  const pages = PAGES.filter(({ group }) => canManage || group !== "manage");
+  const page = pages.find((page) => page.id === id);
+  useEffect(() => {
+    if (!id && !isPhone) void navigate({ href: "/reports/overview", replace: true });
+  }, [id, isPhone, navigate]);
+
+  if (!canRead)
+    return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
+  const Heading = page ? "h2" : "h1";
+  const Content = id === "schedules" ? SchedulesPage : id === "costs" ? CostsPage : ReportPage;
+  const location = page && {
+    base: `/reports/${page.id}`,
+    segments,
+    search,
+    title: t(`reports.page.${page.id}`),
+    description: page.group === "manage" ? t(`reports.about.${page.id}`) : undefined,
+    icon: page.icon,
+  };
+  return (
+    <div className={styles.layout}>
+      {!(isPhone && id) && (
+        <nav aria-label={t("shell.nav.reports")} className={styles.nav}>
+          <Heading className={styles.title}>{t("shell.nav.reports")}</Heading>
+          <div className={styles.groups}>
+            {[...Map.groupBy(pages, ({ group }) => group)].map(([group, members]) => (
+              <div key={group}>
+                <h2 className={styles.group}>{t(`reports.group.${group}`)}</h2>
+                {members.map((member) => (
+                  <Link
+                    key={member.id}
+                    href={`/reports/${member.id}${shared.size && group !== "manage" ? `?${shared}` : ""}`}
+                    aria-current={member === page ? "page" : undefined}
+                    className={styles.link}
+                  >
+                    <member.icon />
+                    <span className="truncate">{t(`reports.page.${member.id}`)}</span>
+                  </Link>
+                ))}
+              </div>
+            ))}
+          </div>
+        </nav>
+      )}
+      <div className={styles.content}>
+        {location ? (
+          <PageContext key={id} value={location}>
+            <Content />
+          </PageContext>
+        ) : (
+          id && <NotFoundPage />
+        )}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,154 @@
+import { Calendar, Globe, ListFilter } from "lucide-react";
+import { useState } from "react";
+import { useDirectory, useResources } from "@/data";
+import { t } from "@/i18n";
+import {
+  Button,
+  channelLabel,
+  Dialog,
+  Menu,
+  MenuItem,
+  MenuSeparator,
+  MenuTrigger,
+  Picker,
+  Select,
+  Tag,
+  TextField,
+} from "@/ui";
+import { formatPeriod } from "./format";
+import { CHANNELS, COMPARISONS, type Dimension, dimensionsOf, type Summary } from "./model";
+import { PERIODS, timeZones } from "./period";
+import styles from "./Reports.module.css";
+import { useReportUrl } from "./useReportUrl";
+
+export function Toolbar({ summary }: { summary?: Summary }) {
+  const { query, period, timeZone, go } = useReportUrl();
+  const [isChoosingDates, setChoosingDates] = useState(false);
+  return (
+    <div className={styles.toolbar}>
+      <MenuTrigger>
+        <Button size="sm" icon={Calendar}>
+          {period === "custom" && summary ? formatPeriod(summary.current) : t(`reports.period.${period}`)}
+        </Button>
+        <Menu placement="bottom start">
+          {PERIODS.map((id) => (
+            <MenuItem
+              key={id}
+              id={id}
+              onAction={() => go({ period: id, from: undefined, to: undefined, interval: undefined })}
+            >
+              {t(`reports.period.${id}`)}
+            </MenuItem>
+          ))}
+          <MenuSeparator />
+          <MenuItem id="custom" onAction={() => setChoosingDates(true)}>
+            {t("reports.period.custom")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      <Select
+        size="sm"
+        aria-label={t("reports.compare")}
+        items={COMPARISONS.map((id) => ({ id, label: t(`reports.compare.${id}`) }))}
+        value={query.compare ?? "previous"}
+        onChange={(compare) => go({ compare })}
+      />
+      <Filters summary={summary} />
+      <Picker
+        label={t("reports.timeZone")}
+        items={timeZones(timeZone)}
+        selected={[timeZone]}
+        onSelect={(zone) => go({ time_zone: zone })}
+      >
+        <Button size="sm" variant="ghost" icon={Globe} className={styles.zone}>
+          {timeZone.replaceAll("_", " ")}
+        </Button>
+      </Picker>
+      {isChoosingDates && <DatesDialog onClose={() => setChoosingDates(false)} />}
+    </div>
+  );
+}
+
+function DatesDialog({ onClose }: { onClose: () => void }) {
+  const { query, go } = useReportUrl();
+  const [from, setFrom] = useState(query.from);
+  const [to, setTo] = useState(query.to);
+  const error = to && to < from ? t("reports.dates.reversed") : undefined;
+  function apply() {
+    if (error) return;
+    go({ from, to, period: undefined, interval: undefined });
+    onClose();
+  }
+  const footer = (
+    <>
+      <Button slot="close">{t("common.cancel")}</Button>
+      <Button type="submit" variant="primary">
+        {t("common.apply")}
+      </Button>
+    </>
+  );
+  return (
+    <Dialog isOpen size="sm" title={t("reports.period.custom")} onOpenChange={onClose} onSubmit={apply} footer={footer}>
+      <TextField isRequired type="date" label={t("reports.dates.from")} value={from} onChange={setFrom} />
+      <TextField
+        isRequired
+        type="date"
+        label={t("reports.dates.to")}
+        value={to}
+        onChange={setTo}
+        errorMessage={error}
+      />
+    </Dialog>
+  );
+}
+
+function Filters({ summary }: { summary?: Summary }) {
+  const { report, query, go } = useReportUrl();
+  const directory = useDirectory().data;
+  const named = (items: readonly { name: string }[] = []) => items.map(({ name }) => ({ key: name, label: name }));
+  const known: Partial<Record<Dimension, { key: string; label: string }[]>> = {
+    agent: directory?.agents.map(({ agent, name }) => ({ key: agent, label: name })),
+    team: named(directory?.teams),
+    queue: directory?.queues.map(({ queue, name }) => ({ key: queue, label: name })),
+    channel: CHANNELS.map((key) => ({ key, label: channelLabel(key) })),
+    tag: named(useResources("tag").data),
+    disposition: named(useResources("disposition").data),
+  };
+  const items = dimensionsOf(report).flatMap((dimension) => {
+    // The rows add what only history has, such as imported tags.
+    const all = [...(known[dimension] ?? []), ...(summary?.by === dimension ? summary.rows : [])];
+    const section = t(`reports.by.${dimension}`);
+    return [...new Map(all.map(({ key, label }) => [key, label]))].map(([key, label]) => ({
+      id: `${dimension}:${key}`,
+      label,
+      section,
+    }));
+  });
+  const active = dimensionsOf(report).filter((dimension) => query[dimension] != null);
+  const idOf = (dimension: Dimension) => `${dimension}:${query[dimension]}`;
+  function select(id: string) {
+    const colon = id.indexOf(":");
+    go({ [id.slice(0, colon)]: id.slice(colon + 1) });
+  }
+  return (
+    <>
+      <Picker label={t("reports.filter")} items={items} selected={active.map(idOf)} onSelect={select}>
+        <Button size="sm" icon={ListFilter}>
+          {t("reports.filter")}
+        </Button>
+      </Picker>
+      {active.map((dimension) => {
+        const isId = dimension === "agent" || dimension === "queue";
+        const fallback = query[dimension] ? (isId ? t("common.unknown") : query[dimension]) : t("common.none");
+        const label = items.find(({ id }) => id === idOf(dimension))?.label ?? fallback;
+        return (
+          <Tag
+            key={dimension}
+            isPlain
+            onRemove={() => go({ [dimension]: undefined })}
+          >{`${t(`reports.by.${dimension}`)}: ${label}`}</Tag>
+        );
+      })}
+    </>
+  );
+}

@@ -1,0 +1,47 @@
+import { locale, t } from "@/i18n";
+import { formatDuration } from "@/ui";
+import type { Metric, Summary } from "./model";
+
+export function formatValue({ unit, currency }: Pick<Metric, "unit" | "currency">, value: number): string {
+  if (unit === "duration") return formatDuration(value);
+  if (unit === "percent") return value.toLocaleString(locale, { style: "percent", maximumFractionDigits: 1 });
+  if (unit === "money" && currency) return value.toLocaleString(locale, { style: "currency", currency });
+  return value.toLocaleString(locale, { maximumFractionDigits: unit === "number" ? 2 : 0, signDisplay: "negative" });
+}
+
+/** Describes a change: in points for a rate or a score, and otherwise relative to the earlier value. */
+export function changeOf(metric: Metric, current?: number | null, previous?: number | null) {
+  if (current == null || previous == null) return undefined;
+  const inPoints = metric.unit === "percent" || metric.unit === "score";
+  const difference = (current - previous) * (metric.unit === "score" ? 1 : 100);
+  const amount = Math.round((inPoints ? difference : difference / previous) * 10) / 10;
+  if (!amount || !Number.isFinite(amount)) return undefined;
+  const signed = amount.toLocaleString(locale, { signDisplay: "always" });
+  const isUp = amount > 0;
+  return {
+    text: inPoints ? t("reports.points", { amount: signed }) : `${signed}%`,
+    direction: isUp ? ("up" as const) : ("down" as const),
+    isGood: metric.higher_is_better == null ? undefined : metric.higher_is_better === isUp,
+  };
+}
+
+export function formatPeriod({ from, to }: { from: string; to: string }): string {
+  return new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeZone: "UTC" }).formatRange(
+    new Date(from),
+    new Date(to),
+  );
+}
+
+/** Names the intervals of a period. `isBrief` omits the date from the hours of a single day. */
+export function pointLabels({ interval, time_zone }: Summary, period: Summary["current"], isBrief = false): string[] {
+  const day = { month: "short", day: "numeric" } as const;
+  const options: Record<Summary["interval"], Intl.DateTimeFormatOptions> = {
+    hour: { ...(isBrief && period.from === period.to ? {} : day), hour: "numeric" },
+    day: isBrief ? day : { ...day, year: "numeric" },
+    week: isBrief ? day : { ...day, year: "numeric" },
+    month: { month: "short", year: "numeric" },
+  };
+  const { format } = new Intl.DateTimeFormat(locale, { ...options[interval], timeZone: time_zone });
+  const labels = period.series.map(({ start_ms }) => format(start_ms));
+  return interval === "week" && !isBrief ? labels.map((date) => t("reports.weekOf", { date })) : labels;
+}

@@ -1,0 +1,42 @@
+import type { paths, Schemas } from "@kaiwa/sdk";
+
+export type ReportKind = Schemas["ReportKind"];
+export type Dimension = Schemas["ReportDimension"];
+export type Summary = Schemas["ReportSummary"];
+export type Metric = Schemas["ReportColumn"];
+/** The parameters that a report shares with its lists and exports. */
+export type ReportQuery = Omit<paths["/v1/reports/summary"]["get"]["parameters"]["query"], "language" | "format">;
+
+export const REPORTS = [
+  "overview",
+  "agents",
+  "teams",
+  "workload",
+  "queues",
+  "channels",
+  "tags",
+  "sla",
+  "satisfaction",
+  "bots",
+  "business",
+] as const satisfies ReportKind[];
+export const DIMENSIONS = [
+  "agent",
+  "team",
+  "queue",
+  "channel",
+  "tag",
+  "topic",
+  "disposition",
+  "sla",
+] as const satisfies Dimension[];
+export const COMPARISONS = ["previous", "year", "none"] as const;
+export const INTERVALS = ["hour", "day", "week", "month"] as const;
+export const CHANNELS = ["web_chat", "email", "voice", "sms", "whatsapp", "line"];
+
+/** Returns what a report can be grouped and filtered by. */
+export const dimensionsOf = (report?: ReportKind | null): readonly Dimension[] =>
+  report === "workload" ? ["agent", "team"] : DIMENSIONS;
+
+export const oneOf = <Option extends string>(options: readonly Option[], value?: string | null) =>
+  options.find((option) => option === value);

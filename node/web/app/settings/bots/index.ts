@@ -1,0 +1,2 @@
+export * from "./BotsPage";
+export * from "./FlowsPage";

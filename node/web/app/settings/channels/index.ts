@@ -1,0 +1,3 @@
+export * from "./CallsPage";
+export * from "./ChannelsPage";
+export * from "./PhoneLinesPage";

@@ -1,0 +1,5 @@
+export * from "./AgentStatusesPage";
+export * from "./CannedResponsesPage";
+export * from "./DispositionsPage";
+export * from "./FieldsPage";
+export * from "./TagsPage";

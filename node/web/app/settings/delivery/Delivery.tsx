@@ -1,0 +1,87 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { useMutation, useQuery } from "@tanstack/react-query";
+import { api, apiFetch, errorMessage, getSession, keys, unwrap, useCan } from "@/data";
+import { t } from "@/i18n";
+import { Badge, Banner, Button, Card, formatDateTime, formatNumber, Properties, Property, toast } from "@/ui";
+import { Actions, Loaded, refreshSettings } from "../kit";
+
+/** Something that delivers events or messages to another system. */
+interface Sender {
+  source: "channels" | "streams" | "webhooks";
+  name: string;
+}
+
+/** The server does not announce changes of health. */
+const POLL_MS = 5000;
+const TONES = {
+  running: "success",
+  failing: "warning",
+  paused: "neutral",
+  stopped: "danger",
+  no_agents: "warning",
+} as const;
+
+export function useDeliveryStatus({ source, name }: Sender) {
+  return useQuery({
+    queryKey: [...keys.settings, "delivery", source],
+    queryFn: async (): Promise<Schemas["WebhookStatus"][]> =>
+      (await (await apiFetch(`/v1/admin/tenants/${getSession().tenant}/${source}`)).json())[source],
+    select: (all) => all.find((status) => status.name === name),
+    refetchInterval: POLL_MS,
+  });
+}
+
+export function DeliveryBadge(sender: Sender) {
+  const status = useDeliveryStatus(sender).data;
+  const state = status?.mailbox?.receiving || status?.mailbox?.sending ? "failing" : status?.state;
+  return state && <Badge tone={TONES[state]}>{t(`resources.delivery.${state}`)}</Badge>;
+}
+
+/** The backlog and the last error, with a button that retries what has failed. */
+export function DeliveryCard(sender: Sender) {
+  const query = useDeliveryStatus(sender);
+  const canRetry = useCan("settings:write");
+  const retry = useMutation({
+    async mutationFn() {
+      const params = { path: { tenant: getSession().tenant, name: sender.name } };
+      await unwrap(api.POST(`/v1/admin/tenants/{tenant}/${sender.source}/{name}/replay`, { params, body: {} }));
+      await refreshSettings();
+    },
+    onError: (error) => toast.error(errorMessage(error)),
+  });
+  return (
+    <Card title={t("resources.delivery")} action={<DeliveryBadge {...sender} />}>
+      <Loaded query={query}>
+        {(status) => (
+          <>
+            {status.answer && <Banner tone="danger">{status.answer}</Banner>}
+            {status.warnings?.map(({ message }) => (
+              <Banner key={message} tone="warning">
+                {message.replaceAll("`", "")}
+              </Banner>
+            ))}
+            <Properties>
+              <Property label={t("resources.delivery.pending")}>{formatNumber(status.in_flight)}</Property>
+              {/* The lag counts all of the workspace's events, of which a channel sends only a few. */}
+              {(sender.source !== "channels" || status.state !== "running") && (
+                <Property label={t("resources.delivery.lag")}>{formatNumber(status.lag)}</Property>
+              )}
+              <Property label={t("resources.delivery.failed")}>{formatNumber(status.dead_lettered)}</Property>
+              <Property label={t("resources.delivery.dropped")}>{formatNumber(status.dropped)}</Property>
+              {status.next_attempt_ms && (
+                <Property label={t("resources.delivery.next")}>{formatDateTime(status.next_attempt_ms)}</Property>
+              )}
+            </Properties>
+            {canRetry && (status.dead_lettered > 0 || status.state === "stopped") && (
+              <Actions>
+                <Button isPending={retry.isPending} onPress={() => retry.mutate()}>
+                  {t("resources.delivery.retry")}
+                </Button>
+              </Actions>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

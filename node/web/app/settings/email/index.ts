@@ -1,3 +1,0 @@
-export { ConnectPage } from "./ConnectPage";
-export { MailboxesPage } from "./MailboxesPage";
-export { MailboxPage } from "./MailboxPage";

@@ -1,0 +1,97 @@
+import clsx from "clsx";
+import { type ReactNode, useState } from "react";
+import { Link, useFilter } from "react-aria-components";
+import { t } from "@/i18n";
+import { Button, SearchField, Table } from "@/ui";
+import styles from "./ItemTable.module.css";
+import { Hint } from "./layout";
+
+export interface Column<Row> {
+  label: string;
+  cell: (item: Row) => ReactNode;
+  /** Hidden on a phone. */
+  isSecondary?: boolean;
+  /** As narrow as its content, such as a menu button. */
+  isCompact?: boolean;
+}
+
+interface ItemTableProps<Row> {
+  label: string;
+  items: readonly Row[];
+  rowKey: (item: Row) => string | number;
+  columns: readonly Column<Row>[];
+  /** Makes the first cell a link that covers its row. */
+  href?: (item: Row) => string | undefined;
+  /** Adds a search box to a long list. */
+  searchText?: (item: Row) => string;
+  empty?: ReactNode;
+}
+
+const SEARCH_FROM = 8;
+const PAGE_SIZE = 100;
+
+/** A bordered list of items. */
+export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText, empty }: ItemTableProps<Row>) {
+  const [search, setSearch] = useState("");
+  const [limit, setLimit] = useState(PAGE_SIZE);
+  const { contains } = useFilter({ sensitivity: "base" });
+  if (!items.length) {
+    if (!empty || typeof empty === "string") return <Hint>{empty || t("settings.empty")}</Hint>;
+    return <div className={styles.frame}>{empty}</div>;
+  }
+  const matches = searchText && search ? items.filter((item) => contains(searchText(item), search.trim())) : items;
+  const classOf = (column: Column<Row>) =>
+    clsx(column.isSecondary && styles.secondary, column.isCompact && styles.compact);
+  return (
+    <>
+      {searchText && (items.length >= SEARCH_FROM || search) && (
+        <SearchField
+          aria-label={t("settings.filter")}
+          placeholder={t("settings.filter")}
+          value={search}
+          onChange={setSearch}
+          className={styles.search}
+        />
+      )}
+      <Table label={label} className={styles.frame}>
+        <thead>
+          <tr>
+            {columns.map((column) => (
+              <th key={column.label} scope="col" className={classOf(column)}>
+                {column.label || <span className="sr-only">{t("settings.moreActions")}</span>}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {matches.slice(0, limit).map((item) => (
+            <tr key={rowKey(item)}>
+              {columns.map((column, index) => (
+                <td key={column.label} className={classOf(column)}>
+                  {index === 0 && href?.(item) ? (
+                    <Link href={href(item)} className={styles.link}>
+                      {column.cell(item)}
+                    </Link>
+                  ) : (
+                    column.cell(item)
+                  )}
+                </td>
+              ))}
+            </tr>
+          ))}
+          {!matches.length && (
+            <tr>
+              <td colSpan={columns.length}>{t("common.noResults")}</td>
+            </tr>
+          )}
+        </tbody>
+      </Table>
+      {matches.length > limit && <Button onPress={() => setLimit(limit + PAGE_SIZE)}>{t("common.loadMore")}</Button>}
+    </>
+  );
+}
+
+/** Secondary text in a cell, cut off after two lines. */
+export function Excerpt({ children }: { children: ReactNode }) {
+  return <span className={styles.excerpt}>{children}</span>;
+}

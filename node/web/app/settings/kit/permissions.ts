@@ -1,0 +1,34 @@
+import type { Permission } from "@kaiwa/sdk";
+import { useSession } from "@/data";
+import type { Kind } from "./resources";
+
+/** A resource that can send conversations to another system also needs the permission to read them. */
+const WITH_DESTINATION: Permission[] = ["settings:write", "events:read"];
+
+/** The permissions that saving needs, unless it is `settings:write` alone. */
+const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
+  agent_status: ["content:write"],
+  article: ["content:write"],
+  blocklist: ["blocklist:write"],
+  bot: WITH_DESTINATION,
+  canned_response: ["content:write"],
+  channel: WITH_DESTINATION,
+  disposition: ["content:write"],
+  flow: WITH_DESTINATION,
+  integration: WITH_DESTINATION,
+  llm_provider: WITH_DESTINATION,
+  macro: ["content:write"],
+  report_schedule: ["settings:write", "reports:read"],
+  retention_rule: ["data:erase"],
+  role: ["members:write"],
+  stream: WITH_DESTINATION,
+  tag: ["content:write"],
+  team: ["members:write"],
+  voice_line: WITH_DESTINATION,
+  webhook: WITH_DESTINATION,
+};
+
+export function useCanWrite(kind: Kind): boolean {
+  const { permissions } = useSession();
+  return (WRITE_PERMISSIONS[kind] ?? ["settings:write"]).every((permission) => permissions.includes(permission));
+}

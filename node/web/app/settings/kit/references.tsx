@@ -1,0 +1,33 @@
+import { useDirectory, useResources } from "@/data";
+import { Avatar } from "@/ui";
+import { ChoiceField, ChoicesField, type ManyProps, type OneProps } from "./ChoiceField";
+import { type Kind, useResourceList } from "./resources";
+
+const byName = (items: readonly { name: string }[] = []) => items.map(({ name }) => ({ id: name, label: name }));
+const useTeams = () => byName(useDirectory().data?.teams);
+const useQueues = () => useDirectory().data?.queues.map(({ queue, name }) => ({ id: queue, label: name })) ?? [];
+
+function useAgents() {
+  return (useDirectory().data?.agents ?? []).map(({ agent, name, bot }) => ({
+    id: agent,
+    label: name,
+    leading: <Avatar name={name} size="xs" kind={bot ? "bot" : "person"} />,
+  }));
+}
+
+export const QueueField = (props: OneProps) => <ChoiceField {...props} items={useQueues()} />;
+export const QueuesField = (props: ManyProps) => <ChoicesField {...props} items={useQueues()} />;
+export const AgentField = (props: OneProps) => <ChoiceField {...props} items={useAgents()} />;
+export const AgentsField = (props: ManyProps) => <ChoicesField {...props} items={useAgents()} />;
+export const TeamField = (props: OneProps) => <ChoiceField {...props} items={useTeams()} />;
+export const TeamsField = (props: ManyProps) => <ChoicesField {...props} items={useTeams()} />;
+
+export function TagsField(props: ManyProps & { allowsCustom?: boolean }) {
+  const tags = useResources("tag").data?.filter(({ resource }) => !resource.archived);
+  return <ChoicesField {...props} items={byName(tags)} />;
+}
+
+/** Chooses a resource by name. */
+export function ResourceField({ kind, ...props }: OneProps & { kind: Kind }) {
+  return <ChoiceField {...props} items={byName(useResourceList(kind).data)} />;
+}

@@ -1,0 +1,3 @@
+export * from "./ArticlesPage";
+export * from "./AssistantsPage";
+export * from "./ProvidersPage";

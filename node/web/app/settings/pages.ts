@@ -1,0 +1,161 @@
+import type { Permission } from "@kaiwa/sdk";
+import {
+  Archive,
+  Ban,
+  Blocks,
+  BookOpen,
+  Bot,
+  Building2,
+  CalendarClock,
+  CircleCheck,
+  Code,
+  Coffee,
+  Contact,
+  Cpu,
+  EyeOff,
+  FileUser,
+  FlaskConical,
+  GraduationCap,
+  KeyRound,
+  Layers,
+  LayoutGrid,
+  ListChecks,
+  LockKeyhole,
+  type LucideIcon,
+  Mail,
+  Megaphone,
+  MessageCircle,
+  MessageSquareText,
+  Phone,
+  Radio,
+  Rocket,
+  Scale,
+  ScrollText,
+  ShieldCheck,
+  Smile,
+  Sparkles,
+  Split,
+  Tag,
+  TextCursorInput,
+  Timer,
+  UserCog,
+  Users,
+  UsersRound,
+  Video,
+  Webhook,
+  Workflow,
+  Zap,
+} from "lucide-react";
+import type { ComponentType } from "react";
+import { type LAZY_CATALOGS, type MessageKey, withCatalogs } from "@/i18n";
+import { lazyPage } from "@/shell/lazyPage";
+
+type Suffix<Key, Prefix extends string> = Key extends `${Prefix}${infer Rest}` ? Rest : never;
+
+export interface Page {
+  /** The path segment, and the key of the title and the description in the `settings` catalog. */
+  id: Suffix<MessageKey, "settings.page.">;
+  group: Suffix<MessageKey, "settings.group.">;
+  icon: LucideIcon;
+  /** The user needs one of these. */
+  needs: Permission[];
+  component: ComponentType & { preload: () => Promise<void> };
+}
+
+function lazy<Name extends string>(
+  load: () => Promise<Record<NoInfer<Name>, ComponentType>>,
+  name: Name,
+  ...catalogs: (keyof typeof LAZY_CATALOGS)[]
+): Page["component"] {
+  return lazyPage(async (): Promise<{ Page: ComponentType }> => {
+    const module = await withCatalogs(load(), ...catalogs);
+    return { Page: module[name] };
+  }, "Page");
+}
+
+function page(id: Page["id"], icon: LucideIcon, needs: Permission[], component: Page["component"]) {
+  return { id, icon, needs, component };
+}
+
+const group = (group: Page["group"], pages: Omit<Page, "group">[]): Page[] => pages.map((page) => ({ ...page, group }));
+
+const READ: Permission[] = ["settings:read"];
+const WRITE: Permission[] = ["settings:write"];
+const CONTENT: Permission[] = ["settings:read", "content:write"];
+const MEMBERS: Permission[] = ["members:read"];
+const SECURITY: Permission[] = ["security:write"];
+
+/** The pages of Settings and Automation, in navigation order. Each one handles all paths below its own. */
+// biome-ignore format: one row per page.
+export const PAGES = {
+  settings: [
+    ...group("general", [
+      page("get-started", Rocket, WRITE, lazy(() => import("./onboarding/GetStartedPage"), "GetStartedPage", "onboarding")),
+      page("workspace", Building2, READ, lazy(() => import("./policy/WorkspacePage"), "WorkspacePage", "policy", "conditions")),
+    ]),
+    ...group("people", [
+      page("people", Users, MEMBERS, lazy(() => import("./people/PeoplePage"), "PeoplePage", "people")),
+      page("teams", UsersRound, MEMBERS, lazy(() => import("./people/TeamsPage"), "TeamsPage", "people")),
+      page("roles", ShieldCheck, MEMBERS, lazy(() => import("./people/RolesPage"), "RolesPage", "people")),
+      page("authentication", LockKeyhole, SECURITY, lazy(() => import("./security/AuthenticationPage"), "AuthenticationPage", "security", "people")),
+      page("provisioning", UserCog, SECURITY, lazy(() => import("./security/ProvisioningPage"), "ProvisioningPage", "security")),
+    ]),
+    ...group("channels", [
+      page("channels", LayoutGrid, READ, lazy(() => import("./channels"), "ChannelsPage", "resources")),
+      page("email", Mail, READ, lazy(() => import("./email/EmailPage"), "EmailPage", "mailboxes")),
+      page("widgets", MessageCircle, READ, lazy(() => import("./widgets/WidgetsPage"), "WidgetsPage", "widgets")),
+      page("phone-lines", Phone, READ, lazy(() => import("./channels"), "PhoneLinesPage", "resources")),
+      page("calls", Video, READ, lazy(() => import("./channels"), "CallsPage", "resources")),
+    ]),
+    ...group("service", [
+      page("queues", Layers, READ, lazy(() => import("./queues/QueuesPage"), "QueuesPage", "policy", "conditions")),
+      page("skills", GraduationCap, READ, lazy(() => import("./queues/SkillsPage"), "SkillsPage", "policy", "conditions")),
+      page("business-hours", CalendarClock, READ, lazy(() => import("./hours/HoursPage"), "HoursPage", "policy", "conditions")),
+      page("slas", Timer, READ, lazy(() => import("./slas/SlasPage"), "SlasPage", "slas", "policy", "conditions")),
+    ]),
+    ...group("conversations", [
+      page("canned-responses", MessageSquareText, CONTENT, lazy(() => import("./content"), "CannedResponsesPage", "resources")),
+      page("tags", Tag, CONTENT, lazy(() => import("./content"), "TagsPage", "resources")),
+      page("conversation-fields", TextCursorInput, READ, lazy(() => import("./content"), "ConversationFieldsPage", "resources")),
+      page("contact-fields", Contact, READ, lazy(() => import("./content"), "ContactFieldsPage", "resources")),
+      page("dispositions", CircleCheck, CONTENT, lazy(() => import("./content"), "DispositionsPage", "resources")),
+      page("agent-statuses", Coffee, CONTENT, lazy(() => import("./content"), "AgentStatusesPage", "resources")),
+      page("surveys", Smile, READ, lazy(() => import("./surveys/SurveysPage"), "SurveysPage", "outbound")),
+    ]),
+    ...group("knowledge", [
+      page("articles", BookOpen, CONTENT, lazy(() => import("./knowledge"), "ArticlesPage", "resources")),
+      page("assistants", Sparkles, READ, lazy(() => import("./knowledge"), "AssistantsPage", "resources")),
+      page("ai-providers", Cpu, READ, lazy(() => import("./knowledge"), "ProvidersPage", "resources")),
+    ]),
+    ...group("developers", [
+      page("integrations", Blocks, READ, lazy(() => import("./integrations/IntegrationsPage"), "IntegrationsPage", "outbound")),
+      page("webhooks", Webhook, READ, lazy(() => import("./webhooks/WebhooksPage"), "WebhooksPage", "outbound", "resources")),
+      page("streams", Radio, READ, lazy(() => import("./delivery/StreamsPage"), "StreamsPage", "resources")),
+      page("api-keys", Code, SECURITY, lazy(() => import("./security/ApiKeysPage"), "ApiKeysPage", "security", "people")),
+      page("credentials", KeyRound, READ, lazy(() => import("./credentials/CredentialsPage"), "CredentialsPage", "resources")),
+    ]),
+    ...group("privacy", [
+      page("retention", Archive, ["settings:read", "data:erase"], lazy(() => import("./privacy/RetentionPage"), "RetentionPage", "privacy")),
+      page("redaction", EyeOff, READ, lazy(() => import("./privacy/RedactionPage"), "RedactionPage", "privacy")),
+      page("blocklist", Ban, ["blocklist:write"], lazy(() => import("./privacy/BlocklistPage"), "BlocklistPage", "privacy")),
+      page("legal-holds", Scale, ["data:erase"], lazy(() => import("./privacy/LegalHoldsPage"), "LegalHoldsPage", "privacy")),
+      page("data-requests", FileUser, ["data:erase", "data:export"], lazy(() => import("./privacy/DataRequestsPage"), "DataRequestsPage", "privacy")),
+      page("audit", ScrollText, ["audit:read"], lazy(() => import("./privacy/AuditPage"), "AuditPage", "audit", "people")),
+    ]),
+  ],
+  automation: [
+    ...group("workflows", [
+      page("rules", Zap, READ, lazy(() => import("@/automation/rules/RulesPage"), "RulesPage", "automation", "conditions")),
+      page("macros", ListChecks, CONTENT, lazy(() => import("@/automation/macros/MacrosPage"), "MacrosPage", "automation")),
+    ]),
+    ...group("routing", [
+      page("routing", Split, READ, lazy(() => import("@/automation/routing/RoutingPage"), "RoutingPage", "policy", "conditions")),
+      page("simulation", FlaskConical, ["reports:read"], lazy(() => import("@/automation/simulation/SimulationPage"), "SimulationPage", "policy", "conditions")),
+    ]),
+    ...group("outreach", [
+      page("bots", Bot, READ, lazy(() => import("./bots"), "BotsPage", "resources")),
+      page("flows", Workflow, READ, lazy(() => import("./bots"), "FlowsPage", "resources")),
+      page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound")),
+    ]),
+  ],
+};

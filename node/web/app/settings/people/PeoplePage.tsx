@@ -1,0 +1,94 @@
+import { useNavigate } from "@tanstack/react-router";
+import { Ellipsis, UserPlus } from "lucide-react";
+import { useCan, useNames } from "@/data";
+import { t } from "@/i18n";
+import { Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/settings/kit";
+import { NotFoundPage } from "@/shell/StatusPages";
+import { IconButton, LinkButton, Menu, MenuItem, MenuTrigger } from "@/ui";
+import { roleName } from "./access";
+import { InviteDialog } from "./InviteDialog";
+import { PersonEditor } from "./PersonEditor";
+import { PersonLabel, PersonStatus, personStatus } from "./PersonLabel";
+import { isBot, type Person, personPath, usePeople } from "./queries";
+
+function PeopleTable({ people }: { people: Person[] }) {
+  const { title } = usePageLocation();
+  const { queueName } = useNames();
+  const roleOf = ({ settings }: Person) => (isBot(settings) ? t("people.bot") : roleName(settings.role));
+  const queuesOf = ({ settings }: Person) => settings.queues?.map(queueName).sort().join(", ");
+  function searchText(person: Person) {
+    const { name, teams, skills = {} } = person.settings;
+    return [
+      name,
+      person.account.email,
+      roleOf(person),
+      teams,
+      queuesOf(person),
+      Object.keys(skills),
+      personStatus(person).text,
+    ].join(" ");
+  }
+  return (
+    <ItemTable
+      label={title}
+      items={people}
+      rowKey={({ id }) => id}
+      href={({ id }) => personPath(id)}
+      searchText={searchText}
+      columns={[
+        { label: t("common.name"), cell: (person) => <PersonLabel person={person} /> },
+        { label: t("people.role"), cell: roleOf, isSecondary: true },
+        {
+          label: t("people.teams"),
+          cell: ({ settings }) => <Excerpt>{settings.teams?.join(", ") || "–"}</Excerpt>,
+          isSecondary: true,
+        },
+        {
+          label: t("people.queues"),
+          cell: (person) => <Excerpt>{queuesOf(person) || "–"}</Excerpt>,
+          isSecondary: true,
+        },
+        { label: t("people.status"), cell: (person) => <PersonStatus person={person} />, isCompact: true },
+      ]}
+    />
+  );
+}
+
+/** The list of people, with `invite`, `new` and each person's ID below it. */
+export function PeoplePage() {
+  const {
+    base,
+    segments: [page],
+  } = usePageLocation();
+  const navigate = useNavigate();
+  const canEdit = useCan("members:write");
+  const query = usePeople();
+  if (page === "new") return <PersonEditor key={page} />;
+  if (page && page !== "invite" && query.data) {
+    const person = query.data.people.find(({ id }) => id === page);
+    return person ? <PersonEditor key={page} person={person} /> : !query.isFetching && <NotFoundPage />;
+  }
+  const actions = canEdit && (
+    <>
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
+        <Menu placement="bottom end">
+          <MenuItem href={`${base}/new`} description={t("people.add.hint")}>
+            {t("people.add")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      <LinkButton href={`${base}/invite`} variant="primary" icon={UserPlus}>
+        {t("people.invite")}
+      </LinkButton>
+    </>
+  );
+  return (
+    <SettingsPage actions={actions}>
+      <Loaded query={query}>{({ people }) => <PeopleTable people={people} />}</Loaded>
+      {page === "invite" && canEdit && query.data && (
+        <InviteDialog {...query.data} onClose={() => navigate({ href: base, replace: true })} />
+      )}
+    </SettingsPage>
+  );
+}

@@ -1,0 +1,201 @@
+import { useNavigate } from "@tanstack/react-router";
+import { Ellipsis } from "lucide-react";
+import { useState } from "react";
+import { ApiError, api, errorMessage, unwrap, useCan } from "@/data";
+import { t } from "@/i18n";
+import {
+  Advanced,
+  FieldRow,
+  inWorkspace,
+  newId,
+  QueuesField,
+  refreshSettings,
+  SchemaForm,
+  SettingsForm,
+  SettingsPage,
+  TeamsField,
+  useAction,
+  useConfirm,
+  useForm,
+  usePageLocation,
+} from "@/settings/kit";
+import { Banner, Card, Checkbox, IconButton, LinkButton, Menu, MenuItem, MenuTrigger, TextField, toast } from "@/ui";
+import { AccountCard } from "./AccountCard";
+import { RoleField } from "./access";
+import { PersonStatus } from "./PersonLabel";
+import { AGENT, type AgentSettings, isBot, type Person, personPath } from "./queries";
+import { CapacityFields, DEFAULT_CAPACITY, SkillFields } from "./RoutingFields";
+
+const NEW_AGENT: AgentSettings = { name: "", capacity: DEFAULT_CAPACITY };
+const hasCode = (error: unknown, ...codes: string[]) => error instanceof ApiError && codes.includes(error.code);
+
+/** Returns a dialog, and a function that repeats a change with `force` if the user accepts unroutable conversations. */
+function useRoutingCheck() {
+  const [dialog, ask] = useConfirm();
+  async function attempt(change: (query: { force: boolean }) => Promise<unknown>): Promise<boolean> {
+    try {
+      await change({ force: false });
+    } catch (error) {
+      if (!hasCode(error, "would_be_unroutable")) throw error;
+      const isConfirmed = await ask({
+        title: t("people.unroutable"),
+        body: t("people.unroutable.body"),
+        confirmLabel: t("people.unroutable.confirm"),
+      });
+      if (!isConfirmed) return false;
+      await change({ force: true });
+    }
+    return true;
+  }
+  return [dialog, attempt] as const;
+}
+
+function PersonMenu({
+  person: {
+    id,
+    account,
+    settings: { name },
+  },
+}: {
+  person: Person;
+}) {
+  const { base } = usePageLocation();
+  const navigate = useNavigate();
+  const [dialog, run] = useAction();
+  const [routingDialog, attempt] = useRoutingCheck();
+  const { params } = inWorkspace({ agent: id });
+  const { disabled } = account;
+
+  function toggleAccess() {
+    const question = {
+      title: t("people.deactivate.title", { name }),
+      body: t("people.deactivate.body"),
+      confirmLabel: t("people.deactivate"),
+    };
+    return run(
+      () => unwrap(api.PUT(`${AGENT}/access`, { params, body: { disabled: !disabled } })),
+      disabled ? {} : { question },
+    );
+  }
+  async function remove() {
+    try {
+      if (await attempt((query) => unwrap(api.DELETE(AGENT, { params: { ...params, query } }))))
+        await navigate({ href: base, ignoreBlocker: true });
+    } catch (error) {
+      if (!hasCode(error, "in_use", "wrong_presence")) throw error;
+      toast.error(t("people.delete.busy", { name }));
+    }
+  }
+  const deletion = {
+    title: t("settings.delete", { name }),
+    body: t("people.delete.body"),
+    confirmLabel: t("common.delete"),
+  };
+  return (
+    <>
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
+        <Menu placement="bottom end">
+          <MenuItem onAction={toggleAccess}>{disabled ? t("people.reactivate") : t("people.deactivate")}</MenuItem>
+          <MenuItem isDanger onAction={() => run(remove, { question: deletion })}>
+            {t("common.delete")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      {dialog}
+      {routingDialog}
+    </>
+  );
+}
+
+/** The page of a person or a bot's agent. Without `person`, it creates one. */
+export function PersonEditor({ person }: { person?: Person }) {
+  const { base } = usePageLocation();
+  const navigate = useNavigate();
+  const canEdit = useCan("members:write");
+  const canAudit = useCan("audit:read");
+  const [id] = useState(() => person?.id ?? newId("agt"));
+  const [dialog, attempt] = useRoutingCheck();
+  const form = useForm({
+    saved: person?.settings ?? NEW_AGENT,
+    canEdit,
+    isNew: !person,
+    async save(body) {
+      const { params } = inWorkspace({ agent: id });
+      const isSaved = await attempt((query) => unwrap(api.PUT(AGENT, { params: { ...params, query }, body }))).catch(
+        (error) => {
+          throw hasCode(error, "already_exists")
+            ? new ApiError({ errors: [{ pointer: "/name", detail: errorMessage(error) }] })
+            : error;
+        },
+      );
+      await refreshSettings();
+      return isSaved;
+    },
+    onSaved: () => person || navigate({ href: personPath(id), replace: true }),
+  });
+  function setQueues(queues: string[]) {
+    // A remaining membership would keep the agent in a queue that was removed.
+    const kept = Object.entries(form.value.memberships ?? {}).filter(([queue]) => queues.includes(queue));
+    form.patch({ queues, memberships: Object.fromEntries(kept) });
+  }
+  const isBotAgent = person && isBot(person.settings);
+  const actions = person && (
+    <>
+      <PersonStatus person={person} />
+      {canAudit && (
+        <LinkButton variant="ghost" href={`/settings/audit?person=${id}`}>
+          {t("people.activity")}
+        </LinkButton>
+      )}
+      {canEdit && <PersonMenu person={person} />}
+    </>
+  );
+  return (
+    <SettingsPage title={person?.settings.name ?? t("people.add")} back={base} actions={actions}>
+      {isBotAgent && (
+        <Banner
+          tone="info"
+          action={
+            <LinkButton size="sm" href="/automation/bots">
+              {t("settings.page.bots")}
+            </LinkButton>
+          }
+        >
+          {t("people.bot.hint")}
+        </Banner>
+      )}
+      {person && !isBotAgent && <AccountCard person={person} />}
+      <SettingsForm form={form} onCancel={() => navigate({ href: base, ignoreBlocker: true })}>
+        <Card>
+          <FieldRow>
+            <TextField label={t("common.name")} isRequired maxLength={64} autoFocus={!person} {...form.text("name")} />
+            <RoleField {...form.field("role")} />
+          </FieldRow>
+          <TeamsField label={t("people.teams")} {...form.field("teams")} />
+        </Card>
+        <Card title={t("people.routing")}>
+          <QueuesField
+            label={t("people.queues")}
+            description={t("people.queues.hint")}
+            {...form.field("queues")}
+            onChange={setQueues}
+          />
+          <SkillFields form={form} />
+          <Checkbox {...form.flag("can_self_assign")}>{t("people.selfAssign")}</Checkbox>
+        </Card>
+        <Card title={t("people.capacity")}>
+          <CapacityFields form={form} />
+        </Card>
+        <Advanced>
+          <SchemaForm
+            schema="AgentBody"
+            form={form}
+            omit={["name", "role", "teams", "queues", "skills", "can_self_assign"]}
+          />
+        </Advanced>
+      </SettingsForm>
+      {dialog}
+    </SettingsPage>
+  );
+}

@@ -1,0 +1,34 @@
+import { statusName, statusOf } from "@/agent/status";
+import { t } from "@/i18n";
+import { Avatar, Badge } from "@/ui";
+import styles from "./People.module.css";
+import { isBot, type Person } from "./queries";
+
+export function PersonLabel({ person: { settings, account } }: { person: Person }) {
+  return (
+    <span className={styles.person}>
+      <Avatar name={settings.name} size="md" kind={isBot(settings) ? "bot" : "person"} />
+      <span>
+        {settings.name} {account.email && <small>{account.email}</small>}
+      </span>
+    </span>
+  );
+}
+
+/** Returns the state of a person's account if it needs attention, and otherwise their presence. */
+export function personStatus({ account, presence }: Person): {
+  text: string;
+  tone?: "danger" | "info" | "warning" | "success";
+} {
+  const expiry = account.invitation_expires_at_ms;
+  if (account.disabled) return { text: t("people.deactivated"), tone: "danger" };
+  if (expiry && expiry < Date.now()) return { text: t("people.expired"), tone: "warning" };
+  if (expiry) return { text: t("people.invited"), tone: "info" };
+  const status = statusOf(typeof presence === "object" && "disconnected" in presence ? "offline" : presence);
+  return { text: statusName(status), tone: status.state === "available" ? "success" : undefined };
+}
+
+export function PersonStatus({ person }: { person: Person }) {
+  const { text, tone } = personStatus(person);
+  return <Badge tone={tone}>{text}</Badge>;
+}

@@ -1,0 +1,101 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { useQuery } from "@tanstack/react-query";
+import { api, keys, unwrap, useCan } from "@/data";
+import { t } from "@/i18n";
+import { ChoicesField, FieldRow, Hint, NumberField, type Scope } from "@/settings/kit";
+import { Checkbox } from "@/ui";
+import type { AgentSettings } from "./queries";
+
+const CALL = { concurrent_max: 1, cost: 1, exclusive: true, interruptible: false };
+const DEFAULT_SKILL_LEVEL = 5;
+
+/** The API's default, spelled out so that the form of a new agent can show it. */
+export const DEFAULT_CAPACITY: Schemas["Capacity"] = {
+  total: 3,
+  interruptible: 3,
+  other_channels: true,
+  channels: { web_chat: { concurrent_max: 3 }, voice: CALL },
+};
+
+export function CapacityFields({ form }: { form: Scope<AgentSettings> }) {
+  const capacity = form.at("capacity");
+  const { total, channels = {}, other_channels } = capacity.value ?? {};
+  const { voice, ...withoutCalls } = channels;
+  const { web_chat: chat, ...others } = withoutCalls;
+  const isStandard =
+    other_channels &&
+    chat &&
+    chat.concurrent_max === total &&
+    (chat.cost ?? 1) === 1 &&
+    !chat.interruptible &&
+    !Object.keys(others).length;
+  if (!isStandard) return <Hint>{t("people.capacity.custom")}</Hint>;
+  return (
+    <>
+      <FieldRow>
+        <NumberField
+          label={t("people.capacity.chats")}
+          min={1}
+          max={1000}
+          isRequired
+          {...capacity.field("total")}
+          onChange={(count = 1) =>
+            capacity.patch({ total: count, channels: { ...channels, web_chat: { ...chat, concurrent_max: count } } })
+          }
+        />
+        <NumberField
+          label={t("people.capacity.emails")}
+          description={t("people.capacity.emails.hint")}
+          min={0}
+          isRequired
+          {...capacity.field("interruptible")}
+        />
+      </FieldRow>
+      <Checkbox
+        isSelected={Boolean(voice)}
+        isDisabled={!form.canEdit}
+        onChange={(isOn) => capacity.patch({ channels: isOn ? { ...channels, voice: CALL } : withoutCalls })}
+      >
+        {t("people.capacity.calls")}
+      </Checkbox>
+    </>
+  );
+}
+
+export function SkillFields({ form }: { form: Scope<AgentSettings> }) {
+  const { data: defined } = useQuery({
+    queryKey: [...keys.settings, "skill-names"],
+    queryFn: async () => Object.keys((await unwrap(api.GET("/v1/policy"))).policy.skills ?? {}),
+    enabled: useCan("settings:read"),
+  });
+  const levels = form.value.skills ?? {};
+  const chosen = Object.keys(levels);
+  if (!defined?.length && !chosen.length) return null;
+  return (
+    <>
+      <ChoicesField
+        label={t("people.skills")}
+        items={defined?.map((id) => ({ id, label: id })) ?? []}
+        isDisabled={!form.canEdit}
+        value={chosen}
+        onChange={(names) =>
+          form.patch({ skills: Object.fromEntries(names.map((name) => [name, levels[name] ?? DEFAULT_SKILL_LEVEL])) })
+        }
+      />
+      {chosen.length > 0 && (
+        <FieldRow>
+          {chosen.map((skill) => (
+            <NumberField
+              key={skill}
+              label={t("people.skills.level", { skill })}
+              min={1}
+              max={10}
+              {...form.at("skills").field(skill)}
+              onChange={(level = 1) => form.patch({ skills: { ...levels, [skill]: level } })}
+            />
+          ))}
+        </FieldRow>
+      )}
+    </>
+  );
+}

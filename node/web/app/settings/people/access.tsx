@@ -1,0 +1,108 @@
+import type { Permission, Schemas } from "@kaiwa/sdk";
+import { useSession } from "@/data";
+import { isMessageKey, t } from "@/i18n";
+import { FieldGroup } from "@/settings/kit";
+import { Checkbox, Select } from "@/ui";
+import styles from "./People.module.css";
+import { useRoles } from "./queries";
+
+const GROUPS = ["conversations", "contacts", "data", "settings", "access"] as const;
+
+/** A record, so that a new permission without a group is a type error. */
+const GROUP_OF: Record<Permission, (typeof GROUPS)[number]> = {
+  "conversations:handle": "conversations",
+  "conversations:read": "conversations",
+  "conversations:write": "conversations",
+  "conversations:manage": "conversations",
+  "campaigns:send": "conversations",
+  "contacts:read": "contacts",
+  "contacts:write": "contacts",
+  "contacts:merge": "contacts",
+  "blocklist:write": "contacts",
+  "reports:read": "data",
+  "data:export": "data",
+  "data:erase": "data",
+  "events:read": "data",
+  "settings:read": "settings",
+  "content:write": "settings",
+  "settings:write": "settings",
+  "members:read": "access",
+  "members:write": "access",
+  "security:write": "access",
+  "audit:read": "access",
+  "workspace:own": "access",
+};
+const PERMISSIONS = Object.keys(GROUP_OF) as Permission[];
+
+export const permissionLabel = (permission: Permission) => t(`people.permission.${permission}`);
+
+export function roleName(name = "agent"): string {
+  const key = `people.role.${name}`;
+  return isMessageKey(key) ? t(key) : name;
+}
+
+export function roleDescription({ name, description }: Schemas["RoleSummary"]): string {
+  const key = `people.roleHint.${name}`;
+  return isMessageKey(key) ? t(key) : description;
+}
+
+interface FieldProps<Value> {
+  value: Value | undefined;
+  onChange: (value: Value) => void;
+  errorMessage?: string;
+  isDisabled?: boolean;
+}
+
+/** Chooses among the roles that the user may grant. */
+export function RoleField({
+  value = "agent",
+  exclude,
+  ...props
+}: FieldProps<string> & { label?: string; exclude?: string }) {
+  const { permissions: own } = useSession();
+  const roles = useRoles().data?.filter(
+    ({ name, permissions }) => name === value || (name !== exclude && permissions.every((one) => own.includes(one))),
+  );
+  const items = roles?.map((role) => ({
+    id: role.name,
+    label: roleName(role.name),
+    description: roleDescription(role),
+  }));
+  return (
+    <Select
+      label={t("people.role")}
+      {...props}
+      value={value}
+      items={items ?? [{ id: value, label: roleName(value) }]}
+    />
+  );
+}
+
+/** Checkboxes for permissions. Those that the user lacks cannot be granted. */
+export function PermissionsField({ value = [], onChange, isDisabled, ...props }: FieldProps<Permission[]>) {
+  const { permissions: own } = useSession();
+  return (
+    <FieldGroup label={t("people.permissions")} isLabelHidden {...props}>
+      <div className={styles.groups}>
+        {GROUPS.map((group) => (
+          <fieldset key={group}>
+            <legend>{t(`people.group.${group}`)}</legend>
+            {PERMISSIONS.filter((permission) => GROUP_OF[permission] === group).map((permission) => (
+              <Checkbox
+                key={permission}
+                isSelected={value.includes(permission)}
+                isReadOnly={isDisabled}
+                isDisabled={!isDisabled && !own.includes(permission)}
+                onChange={(isOn) =>
+                  onChange(isOn ? [...value, permission] : value.filter((other) => other !== permission))
+                }
+              >
+                {permissionLabel(permission)}
+              </Checkbox>
+            ))}
+          </fieldset>
+        ))}
+      </div>
+    </FieldGroup>
+  );
+}

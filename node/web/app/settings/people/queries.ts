@@ -1,0 +1,49 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { useQuery } from "@tanstack/react-query";
+import { api, keys, unwrap, useCan } from "@/data";
+import { inWorkspace } from "@/settings/kit";
+
+export const AGENT = "/v1/admin/tenants/{tenant}/agents/{agent}";
+export const INVITATIONS = "/v1/admin/tenants/{tenant}/invitations";
+
+export type AgentSettings = Schemas["AgentBody"];
+export type Person = Schemas["Agent"] & { account: Schemas["AgentAccount"] };
+
+export const personPath = (id: string) => `/settings/people/${id}`;
+export const isBot = ({ attributes }: AgentSettings) => attributes?.bot === true;
+export const canSignIn = ({ account }: Person) => account.has_password || account.sso || account.passkey_count > 0;
+
+async function fetchPeople() {
+  const agents: Schemas["Agent"][] = [];
+  let cursor: string | undefined;
+  do {
+    const params = { ...inWorkspace().params, query: { limit: 500, cursor } };
+    const page = await unwrap(api.GET("/v1/admin/tenants/{tenant}/agents", { params }));
+    agents.push(...page.agents);
+    cursor = page.next_cursor ?? undefined;
+  } while (cursor);
+  const { accounts, can_send_email } = await unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace()));
+  const accountOf = new Map(accounts.map((account) => [account.agent, account]));
+  const people = agents.flatMap((agent): Person[] => {
+    const account = accountOf.get(agent.id);
+    return account ? [{ ...agent, account }] : [];
+  });
+  return {
+    people: people.sort((a, b) => a.settings.name.localeCompare(b.settings.name)),
+    canSendEmail: can_send_email,
+  };
+}
+
+/** Returns all agents with their accounts, ordered by name. */
+export function usePeople() {
+  return useQuery({ queryKey: [...keys.settings, "people"], queryFn: fetchPeople, staleTime: 0 });
+}
+
+/** Returns the built-in and the custom roles. */
+export function useRoles() {
+  return useQuery({
+    queryKey: [...keys.settings, "roles"],
+    queryFn: async () => (await unwrap(api.GET("/v1/admin/tenants/{tenant}/roles", inWorkspace()))).roles,
+    enabled: useCan("members:read"),
+  });
+}

@@ -1,0 +1,87 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { locale, t } from "@/i18n";
+
+export type Policy = Required<Schemas["PolicyBody"]>;
+export type Queue = Schemas["QueueSettings"];
+export type Calendar = Schemas["CalendarBody"];
+export type Rule = Schemas["RuleBody"];
+export type Classification = Schemas["ClassificationBody"];
+
+export const EMPTY_POLICY: Policy = {
+  skills: {},
+  queues: {},
+  calendars: {},
+  rules: [],
+  slas: [],
+  fallback: null,
+  routing: {},
+};
+
+/** The page that edits each part of the policy. */
+export const POLICY_PATHS = {
+  queues: "/settings/queues",
+  skills: "/settings/skills",
+  calendars: "/settings/business-hours",
+  slas: "/settings/slas",
+  rules: "/automation/routing",
+  fallback: "/automation/routing/fallback",
+  routing: "/settings/workspace",
+} satisfies Record<keyof Policy, string>;
+export const SIMULATION_PATH = "/automation/simulation";
+
+export const nameOf = (item?: { name: string }) => item?.name || t("policy.untitled");
+
+/** Lists queues or calendars in alphabetical order, in a form that pickers accept. */
+export function choicesOf(items: Record<string, { name: string }>) {
+  return Object.entries(items)
+    .map(([id, item]) => ({ id, label: nameOf(item) }))
+    .sort((a, b) => a.label.localeCompare(b.label, locale));
+}
+
+/** Returns where unmatched conversations go. A single queue without rules is an implicit fallback. */
+export function effectiveFallback({ fallback, queues, rules }: Policy): Classification | null {
+  const ids = Object.keys(queues);
+  return fallback ?? (ids.length === 1 && !rules.length ? { queues: ids } : null);
+}
+
+/** A queue, a rule or another unit of the policy. */
+export interface Subject {
+  part: keyof Policy;
+  /** The ID, the position in a list, or a skill's name. */
+  key: string;
+  title: string;
+  href: string;
+  value: unknown;
+}
+
+export function subjectsOf(policy: Policy): Subject[] {
+  const subject = (part: keyof Policy, value: unknown, key = "", name = ""): Subject => ({
+    part,
+    key,
+    value,
+    title: t(`policy.subject.${part}`, { name }),
+    href: key && part !== "skills" ? `${POLICY_PATHS[part]}/${key}` : POLICY_PATHS[part],
+  });
+  return [
+    ...(["calendars", "queues", "rules", "slas"] as const).flatMap((part) =>
+      Object.entries<{ name: string }>(policy[part]).map(([key, item]) => subject(part, item, key, nameOf(item))),
+    ),
+    ...Object.entries(policy.skills).map(([name, description]) => subject("skills", description, name, name)),
+    subject("fallback", policy.fallback),
+    subject("routing", policy.routing),
+  ];
+}
+
+/** Returns the unit that contains a JSON Pointer. */
+export function subjectAt(subjects: Subject[], pointer: string): Subject | undefined {
+  const [, part, key] = pointer.split("/");
+  return subjects.find((subject) => subject.part === part && (!subject.key || subject.key === key));
+}
+
+/** Returns the titles of the units that refer to the ID of a queue or calendar, or to a skill. */
+export function usersOf(policy: Policy, target: { id: string } | { skill: string }): string[] {
+  const needle = "id" in target ? `"${target.id}"` : `"skill":${JSON.stringify(target.skill)}`;
+  return subjectsOf(policy).flatMap(({ title, value }) =>
+    JSON.stringify(value ?? null).includes(needle) ? title : [],
+  );
+}

@@ -1,0 +1,202 @@
+import { useInfiniteQuery, useMutation } from "@tanstack/react-query";
+import { ChevronRight, Download } from "lucide-react";
+import { useEffect, useMemo, useState } from "react";
+import { saveFile, showError } from "@/contacts/actions";
+import { api, errorMessage, unwrap, useDirectory, useNames } from "@/data";
+import { t } from "@/i18n";
+import {
+  Actions,
+  AgentField,
+  ChoiceField,
+  Excerpt,
+  Hint,
+  ItemTable,
+  inWorkspace,
+  Loaded,
+  SettingsPage,
+  usePageLocation,
+} from "@/settings/kit";
+import {
+  Avatar,
+  Button,
+  Dialog,
+  formatDateTime,
+  IconButton,
+  LinkButton,
+  Properties,
+  Property,
+  SearchField,
+  TextField,
+} from "@/ui";
+import { type AuditEvent, type AuditRecord, CATEGORIES, describeRecord } from "./auditEvents";
+import styles from "./Privacy.module.css";
+
+const PAGE_SIZE = 500;
+/** A filter reads older pages by itself until it has this many matches, in rounds of `PAGES_PER_SEARCH`. */
+const MATCHES_WANTED = 25;
+const PAGES_PER_SEARCH = 20;
+
+async function fetchPage(range: { after: number } | { before: number }) {
+  const params = { ...inWorkspace().params, query: { ...range, limit: PAGE_SIZE } };
+  const text = (await unwrap(api.GET("/v1/admin/tenants/{tenant}/audit", { params, parseAs: "text" }))) ?? "";
+  return {
+    text,
+    records: text
+      .split("\n")
+      .filter(Boolean)
+      .map((line): AuditRecord => JSON.parse(line)),
+  };
+}
+
+/** Saves the lines unchanged, so that `kaiwa audit verify` can check their hashes. */
+async function exportLog() {
+  const parts: string[] = [];
+  let after: number | undefined = 0;
+  while (after !== undefined) {
+    const { text, records } = await fetchPage({ after });
+    parts.push(text);
+    after = records.at(-1)?.number;
+  }
+  saveFile("audit.jsonl", new Blob(parts));
+}
+
+function EventDialog({ event: { record, actor, text }, onClose }: { event: AuditEvent; onClose: () => void }) {
+  const { at_ms, hash: _hash, prev_hash: _previous, ...fields } = record;
+  const directory = useDirectory().data;
+  const nameOf = (id: unknown) =>
+    (directory?.agents.find(({ agent }) => agent === id) ?? directory?.queues.find(({ queue }) => queue === id))?.name;
+  const conversation = record.action !== "erase" && /conv_\w+/.exec(String(record.conversation ?? record.to))?.[0];
+  const footer = conversation && <LinkButton href={`/conversations/${conversation}`}>{t("audit.open")}</LinkButton>;
+  return (
+    <Dialog
+      isOpen
+      onOpenChange={onClose}
+      title={text}
+      description={`${actor} · ${formatDateTime(at_ms)}`}
+      footer={footer}
+    >
+      <Properties>
+        {Object.entries(fields).map(([name, value]) => (
+          <Property key={name} label={<code>{name}</code>}>
+            {nameOf(value) ?? String(value ?? "–")}
+          </Property>
+        ))}
+      </Properties>
+    </Dialog>
+  );
+}
+
+function EventSummary({ event: { record, actor, text, detail } }: { event: AuditEvent }) {
+  return (
+    <div className={styles.event}>
+      <Avatar name={actor} size="sm" kind={record.by?.startsWith("agt_") ? "person" : "bot"} />
+      <div>
+        {text}
+        <Excerpt>{[actor, detail].filter(Boolean).join(" · ")}</Excerpt>
+      </div>
+    </div>
+  );
+}
+
+export function AuditPage() {
+  const { title, search } = usePageLocation();
+  const { agentName } = useNames();
+  const [text, setText] = useState("");
+  const [person, setPerson] = useState(search.get("person") ?? undefined);
+  const [category, setCategory] = useState<string>();
+  const [day, setDay] = useState("");
+  const [opened, open] = useState<AuditEvent>();
+  const download = useMutation({ mutationFn: exportLog, onError: showError });
+  const query = useInfiniteQuery({
+    queryKey: ["audit"],
+    queryFn: async ({ pageParam: before }) => (await fetchPage({ before })).records.reverse(),
+    initialPageParam: Number.MAX_SAFE_INTEGER,
+    getNextPageParam: (page) => page[PAGE_SIZE - 1]?.number,
+    refetchOnWindowFocus: false,
+    gcTime: 0,
+  });
+  const { data, hasNextPage, isFetching, error, fetchNextPage } = query;
+  const events = useMemo(
+    () => data?.pages.flat().map((record) => describeRecord(record, agentName)) ?? [],
+    [data, agentName],
+  );
+
+  const untilMs = day ? Date.parse(`${day}T24:00`) : Number.POSITIVE_INFINITY;
+  const wanted = text.trim().toLowerCase();
+  const matches = events.filter((event) => {
+    const { at_ms, by, agent, to, action, conversation } = event.record;
+    if (at_ms >= untilMs || (category && event.category !== category) || (person && ![by, agent, to].includes(person)))
+      return false;
+    return [event.actor, event.text, event.detail, action, conversation, to].join(" ").toLowerCase().includes(wanted);
+  });
+  const pageCount = data?.pages.length ?? 0;
+  const needsMore = hasNextPage && !isFetching && !error && matches.length < MATCHES_WANTED;
+  useEffect(() => {
+    if (needsMore && pageCount % PAGES_PER_SEARCH !== 0) void fetchNextPage();
+  }, [needsMore, pageCount, fetchNextPage]);
+
+  return (
+    <SettingsPage
+      actions={
+        <Button icon={Download} isPending={download.isPending} onPress={() => download.mutate()}>
+          {t("audit.export")}
+        </Button>
+      }
+    >
+      <div className={styles.filters}>
+        <SearchField label={t("audit.search")} value={text} onChange={setText} />
+        <AgentField
+          label={t("audit.person")}
+          placeholder={t("audit.person.all")}
+          isOptional
+          value={person}
+          onChange={setPerson}
+        />
+        <ChoiceField
+          label={t("audit.category")}
+          placeholder={t("audit.category.all")}
+          isOptional
+          items={CATEGORIES.map((id) => ({ id, label: t(`audit.category.${id}`) }))}
+          value={category}
+          onChange={setCategory}
+        />
+        <TextField label={t("audit.until")} type="date" value={day} onChange={setDay} />
+      </div>
+      <Loaded query={query}>
+        {() => (
+          <ItemTable
+            label={title}
+            items={matches}
+            rowKey={({ record }) => record.number}
+            empty={t("common.noResults")}
+            columns={[
+              { label: t("audit.event"), cell: (event) => <EventSummary event={event} /> },
+              {
+                label: t("audit.time"),
+                cell: ({ record }) => <span className={styles.time}>{formatDateTime(record.at_ms)}</span>,
+              },
+              {
+                label: "",
+                cell: (event) => (
+                  <IconButton icon={ChevronRight} size="sm" label={t("audit.details")} onPress={() => open(event)} />
+                ),
+                isCompact: true,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      {hasNextPage && (
+        <Actions>
+          <Button isPending={isFetching} onPress={() => fetchNextPage()}>
+            {t("audit.older")}
+          </Button>
+          <Hint>
+            {error ? errorMessage(error) : t("audit.since", { date: formatDateTime(events.at(-1)?.record.at_ms ?? 0) })}
+          </Hint>
+        </Actions>
+      )}
+      {opened && <EventDialog event={opened} onClose={() => open(undefined)} />}
+    </SettingsPage>
+  );
+}

@@ -1,0 +1,72 @@
+import { isMessageKey, t } from "@/i18n";
+import { humanize } from "@/ui";
+import { roleName } from "../people/access";
+
+export const CATEGORIES = ["signIn", "access", "settings", "conversations", "data"] as const;
+
+/** A line of the audit log. The other fields depend on the action. */
+export interface AuditRecord extends Record<string, unknown> {
+  number: number;
+  at_ms: number;
+  by: string | null;
+  action: string;
+}
+
+/** The settings pages whose ID is not the plural of their kind of resource. */
+const PAGE_OF_KIND: Record<string, string> = {
+  agent_status: "agent-statuses",
+  automation_rule: "rules",
+  blocklist: "blocklist",
+  customer_field: "contact-fields",
+  llm_provider: "ai-providers",
+  redaction_rule: "redaction",
+  retention_rule: "retention",
+  secret: "credentials",
+  voice_line: "phone-lines",
+  webrtc: "calls",
+};
+
+function kindName(kind: string): string {
+  const key = `settings.page.${PAGE_OF_KIND[kind] ?? `${kind.replaceAll("_", "-")}s`}`;
+  return isMessageKey(key) ? t(key) : humanize(kind);
+}
+
+function actorName(by: string | null, agentName: (id: string) => string): string {
+  if (by?.startsWith("agt_")) return agentName(by);
+  if (by === "a customer") return t("audit.by.customer");
+  const [, isApiKey, name] = /^admin (api_key:)?(.*)/.exec(by ?? "") ?? [];
+  if (!name) return t("audit.by.system");
+  return isApiKey ? t("audit.by.key", { name }) : t("audit.by.operator", { name });
+}
+
+function detailOf({ action, from, to }: AuditRecord): string | undefined {
+  if (action === "change_role") return [from, to].map((role) => roleName(String(role))).join(" → ");
+  if (action === "change_teams")
+    return [from, to].map((teams) => [teams].flat().join(", ") || t("common.none")).join(" → ");
+  return action.startsWith("sign_in") ? / from (\S+)$/.exec(String(to))?.[1] : undefined;
+}
+
+/** Words a record. An action's message is `CATEGORY.ACTION` in the catalog, and an unknown action shows its name. */
+export function describeRecord(record: AuditRecord, agentName: (id: string) => string) {
+  const { action } = record;
+  const category = CATEGORIES.find((id) => isMessageKey(`audit.${id}.${action}`));
+  const key = `audit.${category}.${action}`;
+  let name = String(record.name ?? record.skill ?? record.agent ?? record.to ?? "");
+  if (name.startsWith("agt_")) name = agentName(name);
+  if (action.endsWith("_api_key")) name = /\((.*)\)/.exec(name)?.[1] ?? name;
+  const values = {
+    name,
+    kind: kindName(String(record.kind)),
+    removed: String(record.removed),
+    contacts: Number(record.customers ?? 0),
+  };
+  return {
+    record,
+    category,
+    actor: actorName(record.by, agentName),
+    text: isMessageKey(key) ? t(key, values) : humanize(action),
+    detail: detailOf(record),
+  };
+}
+
+export type AuditEvent = ReturnType<typeof describeRecord>;

@@ -1,0 +1,159 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { Plus, Trash2 } from "lucide-react";
+import { api, unwrap } from "@/data";
+import { t } from "@/i18n";
+import {
+  Actions,
+  Advanced,
+  CopyField,
+  FieldRow,
+  inWorkspace,
+  ListField,
+  Loaded,
+  NumberField,
+  refreshSettings,
+  type Scope,
+  SettingsForm,
+  SettingsPage,
+  useAction,
+  useConfirm,
+  useForm,
+} from "@/settings/kit";
+import { Badge, Button, Card, Checkbox, IconButton, TextField } from "@/ui";
+import { RoleField } from "../people/access";
+import styles from "./Security.module.css";
+import { LOGIN, type Sso, saveSso, useSso } from "./sso";
+
+type Draft = Schemas["Login"] & { removesSecret?: boolean };
+
+const EMPTY: Draft = { issuer: "", client_id: "" };
+
+function GroupRoles({ form }: { form: Scope<Draft> }) {
+  const roles = form.value.roles ?? [];
+  return (
+    <Card title={t("security.groupRoles")} description={t("security.groupRoles.hint")}>
+      {[...roles.keys()].map((index) => (
+        <div key={index} className={styles.mapping}>
+          <TextField label={t("security.group")} isRequired {...form.at("roles").at(index).text("group")} />
+          <RoleField exclude="owner" {...form.at("roles").at(index).field("role")} />
+          <IconButton
+            icon={Trash2}
+            label={t("common.remove")}
+            onPress={() => form.patch({ roles: roles.toSpliced(index, 1) })}
+          />
+        </div>
+      ))}
+      <Actions>
+        <Button icon={Plus} onPress={() => form.patch({ roles: [...roles, { group: "", role: "agent" }] })}>
+          {t("security.group.add")}
+        </Button>
+      </Actions>
+      {roles.length > 0 && (
+        <RoleField label={t("security.defaultRole")} exclude="owner" {...form.field("default_role")} />
+      )}
+    </Card>
+  );
+}
+
+function SsoForm({ sso }: { sso: Sso }) {
+  const [dialog, ask] = useConfirm();
+  const { login } = sso;
+  const form = useForm<Draft>({
+    saved: login ?? EMPTY,
+    canEdit: true,
+    async save({ removesSecret, ...body }) {
+      const effects = [
+        body.required && !login?.required && t("security.required.effect"),
+        login && body.issuer !== login.issuer && t("security.issuer.effect"),
+      ].filter(Boolean);
+      const question = { title: t("security.confirm"), body: effects.join(" "), confirmLabel: t("common.confirm") };
+      if (effects.length && !(await ask(question))) return false;
+      await saveSso(body, removesSecret ? "client_secret" : undefined);
+      return refreshSettings();
+    },
+  });
+  return (
+    <SettingsForm form={form}>
+      <Card
+        title={t("security.provider")}
+        description={t("security.provider.hint")}
+        action={<Badge tone={login && "success"}>{login ? t("security.on") : t("security.off")}</Badge>}
+      >
+        <CopyField label={t("security.redirect")} description={t("security.redirect.hint")} value={sso.redirect_uri} />
+        <TextField
+          label={t("security.issuer")}
+          type="url"
+          placeholder="https://accounts.google.com"
+          isRequired
+          {...form.text("issuer")}
+        />
+        <FieldRow>
+          <TextField label={t("security.clientId")} autoComplete="off" isRequired {...form.text("client_id")} />
+          <TextField
+            label={t("security.clientSecret")}
+            type="password"
+            autoComplete="new-password"
+            placeholder={sso.has_client_secret ? t("security.clientSecret.stored") : undefined}
+            {...form.text("client_secret")}
+          />
+        </FieldRow>
+        {login && (
+          <CopyField
+            label={t("security.signInUrl")}
+            description={t("security.signInUrl.hint")}
+            value={sso.sign_in_url}
+          />
+        )}
+      </Card>
+      <Card title={t("security.policy")}>
+        <Checkbox description={t("security.required.hint")} {...form.flag("required")}>
+          {t("security.required")}
+        </Checkbox>
+        <NumberField
+          label={t("security.sessionHours")}
+          placeholder="10"
+          min={1}
+          max={168}
+          {...form.field("session_hours")}
+        />
+        <ListField label={t("security.groups")} description={t("security.groups.hint")} {...form.field("agents")} />
+      </Card>
+      <GroupRoles form={form} />
+      <Advanced>
+        <TextField
+          label={t("security.agentClaim")}
+          description={t("security.agentClaim.hint")}
+          placeholder="email"
+          {...form.text("agent_claim")}
+        />
+        <TextField
+          label={t("security.externalClaim")}
+          description={t("security.externalClaim.hint")}
+          {...form.text("external_id_claim")}
+        />
+        <TextField label={t("security.groupsClaim")} placeholder="groups" {...form.text("groups_claim")} />
+        {sso.has_client_secret && (
+          <Checkbox {...form.flag("removesSecret")}>{t("security.clientSecret.remove")}</Checkbox>
+        )}
+      </Advanced>
+      {dialog}
+    </SettingsForm>
+  );
+}
+
+export function AuthenticationPage() {
+  const query = useSso();
+  const [dialog, run] = useAction();
+  const question = {
+    title: t("security.turnOff.title"),
+    body: t("security.turnOff.body"),
+    confirmLabel: t("security.turnOff"),
+  };
+  const turnOff = () => run(() => unwrap(api.DELETE(LOGIN, inWorkspace())), { question, done: t("settings.saved") });
+  return (
+    <SettingsPage actions={query.data?.configured && <Button onPress={turnOff}>{question.confirmLabel}</Button>}>
+      <Loaded query={query}>{(sso) => <SsoForm sso={sso} />}</Loaded>
+      {dialog}
+    </SettingsPage>
+  );
+}

@@ -1,0 +1,51 @@
+import { useNavigate } from "@tanstack/react-router";
+import { Plus } from "lucide-react";
+import { isEmpty } from "@/conditions";
+import { t } from "@/i18n";
+import { Button } from "@/ui";
+import { usePageLocation } from "../kit";
+import { BackToList, DeleteMenu, PolicyPage, usePolicyDraft } from "../policy";
+import { newSla } from "./model";
+import { SlaFields } from "./SlaFields";
+import { SlaList } from "./SlaList";
+
+export function SlasPage() {
+  const { base, segments } = usePageLocation();
+  const { policy, update, canEdit } = usePolicyDraft();
+  const navigate = useNavigate();
+  const index = Number(segments[0]);
+
+  function create() {
+    // Below a policy without conditions, the new one would never apply.
+    const catchAll = policy.slas.findIndex(({ conditions }) => isEmpty(conditions));
+    const position = catchAll < 0 ? policy.slas.length : catchAll;
+    update(({ slas }) => slas.splice(position, 0, newSla(policy)));
+    void navigate({ href: `${base}/${position}` });
+  }
+  function remove() {
+    update(({ slas }) => slas.splice(index, 1));
+    void navigate({ href: base, replace: true });
+  }
+
+  if (segments.length) {
+    const sla = policy.slas[index];
+    return (
+      <PolicyPage title={sla?.name || t("slas.new")} back={base} actions={canEdit && <DeleteMenu onDelete={remove} />}>
+        {sla ? <SlaFields key={index} index={index} /> : <BackToList />}
+      </PolicyPage>
+    );
+  }
+  return (
+    <PolicyPage
+      actions={
+        canEdit && (
+          <Button variant="primary" icon={Plus} onPress={create}>
+            {t("slas.new")}
+          </Button>
+        )
+      }
+    >
+      <SlaList />
+    </PolicyPage>
+  );
+}

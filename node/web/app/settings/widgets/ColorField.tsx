@@ -1,0 +1,59 @@
+import { Check } from "lucide-react";
+import { t } from "@/i18n";
+import type { ControlProps } from "@/settings/kit";
+import { FieldGroup } from "@/settings/kit";
+import { TextField } from "@/ui";
+import styles from "./Widgets.module.css";
+
+/** The first is the widget's default. */
+const PRESETS = [
+  ["blue", "#0b5fb0"],
+  ["violet", "#6e56cf"],
+  ["pink", "#c2298a"],
+  ["orange", "#c24a00"],
+  ["green", "#1f7a55"],
+  ["gray", "#4b5563"],
+] as const;
+
+export const isColor = (text: string) => /^#[0-9a-f]{6}$/i.test(text);
+
+export function ColorField(props: ControlProps<string>) {
+  const { value, onChange, isDisabled } = props;
+  const current = value && isColor(value) ? value.toLowerCase() : PRESETS[0][1];
+  return (
+    <FieldGroup {...props}>
+      <div className={styles.colors}>
+        {PRESETS.map(([name, color]) => (
+          <button
+            key={name}
+            type="button"
+            aria-label={t(`widgets.color.${name}`)}
+            aria-pressed={color === current}
+            disabled={isDisabled}
+            className={styles.swatch}
+            style={{ background: color }}
+            onClick={() => onChange(color)}
+          >
+            {color === current && <Check />}
+          </button>
+        ))}
+        <input
+          type="color"
+          aria-label={t("widgets.color.custom")}
+          disabled={isDisabled}
+          className={styles.picker}
+          value={current}
+          onChange={({ target }) => onChange(target.value)}
+        />
+        <TextField
+          aria-label={t("widgets.color.hex")}
+          placeholder={current}
+          isDisabled={isDisabled}
+          className={styles.hex}
+          value={value ?? ""}
+          onChange={(text) => onChange(text ? text.trim().replace(/^#?/, "#") : undefined)}
+        />
+      </div>
+    </FieldGroup>
+  );
+}

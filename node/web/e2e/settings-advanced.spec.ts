@@ -1,0 +1,144 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { checkScreen, DESKTOP, expect, type Page, REPOSITORY, type Schemas, test } from "./support";
+import { controls, deleteItem, save, saveButton } from "./support/settings";
+
+const SECRET = "c1f0a7d94be2486f9d3b57e08a6c2d41";
+
+function samples(directory: string): string[] {
+  const path = `${REPOSITORY}/ops/${directory}`;
+  const files = readdirSync(path).filter((file) => file.endsWith(".toml") && file !== "articles.toml");
+  return files.map((file) =>
+    readFileSync(`${path}/${file}`, "utf8")
+      .replaceAll('"…"', `"${SECRET}"`)
+      .replaceAll(/YOUR-ADDRESS|ten_…/g, "shop.test"),
+  );
+}
+
+async function unfoldAll(page: Page) {
+  const unfold = (all: HTMLDetailsElement[]) =>
+    all.filter((details) => details.toggleAttribute("open", true) && !details.lastElementChild?.hasChildNodes()).length;
+  await expect.poll(() => page.locator("main details").evaluateAll(unfold), { intervals: [50] }).toBe(0);
+}
+
+test("the generated form changes only the edited field of each sample in ops/", async ({ workspace, ada, open }) => {
+  test.slow();
+  await workspace.load(...samples("channels"), ...samples("bots"));
+  const page = await open(ada, "/settings/channels", { account: true });
+  const { link, field } = controls(page);
+  const channels = await workspace.admin.get<Schemas["ChannelAccountPage"]>("/resources/channel");
+  const flows = await workspace.admin.get<Schemas["FlowPage"]>("/resources/flow");
+  async function saveAndCompare(path: string, expected: object) {
+    await save(page);
+    expect((await workspace.admin.get<{ resource: object }>(`/resources/${path}`)).resource).toEqual(expected);
+    await link("Back").click();
+  }
+  for (const { name, resource } of channels.resources) {
+    if (!resource?.http) continue;
+    await link(name).click();
+    await page.getByText("Advanced settings").click();
+    await expect(field("Body")).toHaveValue(resource.http.send.body);
+    await unfoldAll(page);
+    await page.getByRole("spinbutton", { name: "Requests per second" }).fill("7");
+    if (name === "line") await checkScreen(page, "settings-generated");
+    resource.http.send.per_second_max = 7;
+    await saveAndCompare(`channel/${name}`, resource);
+  }
+  await link("Automation").click();
+  await link("Bot flows").click();
+  for (const { name, resource } of flows.resources) {
+    await link(name).click();
+    await expect(page.getByRole("button", { name: "Add step" })).toBeVisible();
+    await unfoldAll(page);
+    await field("Condition").first().fill("true");
+    const [first, ...others] = resource?.steps ?? [];
+    await saveAndCompare(`flow/${name}`, { ...resource, steps: [{ ...first, when: "true" }, ...others] });
+  }
+});
+
+test("a channel from the gallery stores its credentials as secrets", async ({ workspace, ada, open }) => {
+  const page = await open(ada, "/settings/channels", { account: true });
+  const { link, field } = controls(page);
+  await expect(page.getByRole("row", { name: "whatsapp" })).toContainText("Active");
+  await checkScreen(page, "settings-channels");
+  await page.getByRole("link", { name: "Telegram" }).click();
+  await field("Access token").fill("123:a-real-token");
+  await field("Webhook secret").fill("short");
+  await saveButton(page).click();
+  await expect(field("Webhook secret")).toBeFocused();
+  await field("Webhook secret").fill(SECRET);
+  await save(page);
+  await expect(field("Access token")).toHaveValue("");
+  await checkScreen(page, "settings-channel", { sizes: [DESKTOP] });
+  const delivered = await fetch(await field("Webhook URL").inputValue(), {
+    method: "POST",
+    headers: { "content-type": "application/json", "x-telegram-bot-api-secret-token": SECRET },
+    body: JSON.stringify({ update_id: 1 }),
+  });
+  expect(delivered.status).toBe(200);
+  expect(JSON.stringify(await workspace.admin.get("/resources/channel/telegram"))).not.toContain(SECRET);
+  await link("Credentials").click();
+  await link("telegram-access-token").click();
+  await deleteItem(page);
+  await expect(page.getByRole("alertdialog")).toContainText("in use by channel");
+});
+
+test("a flow is built, and a bot answers with it", async ({ workspace, ada, open }) => {
+  const page = await open(ada, "/automation/flows/new", { account: true });
+  const { button, link, field, group, option } = controls(page);
+  await field("Name").fill("welcome");
+  await field("Message").fill("Your order {number}?");
+  await page.getByRole("button", { name: "Then" }).click();
+  await option("Collect input").click();
+  await field("Save to").fill("order");
+  await button("Add step").click();
+  await field("Message").last().fill("Welcome!");
+  await button("Move up").last().click();
+  await saveButton(page).click();
+  await expect(group("Step 2").getByRole("alert")).toBeVisible();
+  await field("Message").last().fill("Your order number?");
+  await save(page);
+
+  await link("Bots").click();
+  await link("New bot").click();
+  await field("Name").fill("Robo");
+  await button("Flow").click();
+  await option("welcome").click();
+  await button("Handoff queue").click();
+  await option("Billing").click();
+  await save(page);
+  await checkScreen(page, "settings-bot", { sizes: [DESKTOP] });
+  await button("Queues").click();
+  await option("Support").click();
+  await page.keyboard.press("Escape");
+  await button("Activate").click();
+  await expect(link("Edit queues and capacity")).toBeVisible();
+  const chat = await workspace.chat("Ann Lee", "Hello");
+  await expect.poll(chat.messages).toEqual(["Hello", "Welcome!", "Your order number?"]);
+});
+
+test("the other kinds can be created from their defaults", async ({ ada, open }) => {
+  test.slow();
+  const page = await open(ada, "/settings/tags", { account: true });
+  const { link, field } = controls(page);
+  const kinds = {
+    "AI providers": { "Base URL": "http://127.0.0.1:9/v1", Model: "small", "API key": SECRET },
+    "AI assistants": {},
+    "Phone lines": { "Media server URL": "http://127.0.0.1:9", "Shared secret": SECRET, "Default country": "JP" },
+    "Voice and video": {},
+    "Event streams": { Servers: "127.0.0.1:9", Topic: "events" },
+    Credentials: { Value: SECRET },
+    "Conversation fields": {},
+    "Contact fields": {},
+    Dispositions: {},
+    "Agent statuses": {},
+  };
+  for (const [title, values] of Object.entries(kinds)) {
+    await link(title).click();
+    await expect(page.getByRole("heading", { level: 1 })).toHaveText(title);
+    await page.getByRole("link", { name: /^New / }).click();
+    for (const [label, value] of Object.entries({ Name: "first", ...values })) await field(label).fill(value);
+    if (title === "AI assistants") await checkScreen(page, "settings-assistant", { sizes: [DESKTOP] });
+    await save(page);
+    await expect(page.getByText("first", { exact: true })).toBeVisible();
+  }
+});

@@ -1,0 +1,98 @@
+import { checkScreen, expect, test } from "./support";
+import { agentInbox } from "./support/inbox";
+import { publish } from "./support/policy";
+
+test("task 43: an administrator creates SLA policies, which also reach open conversations", async ({
+  workspace,
+  ada,
+  open,
+}) => {
+  const chat = await workspace.chat("Ann Lee", "The site is down");
+  const policyName = async () => (await ada.conversation(chat.id)).sla?.policy;
+  const page = await open(ada, "/settings/slas", { account: true });
+  const button = (name: string) => page.getByRole("button", { name, exact: true });
+  const target = (name: string) => page.getByRole("spinbutton", { name });
+  const back = () => page.getByRole("link", { name: "Back", exact: true }).click();
+  await expect(page.getByText("No SLA policies yet")).toBeVisible();
+  await button("New SLA policy").click();
+  await publish(page);
+  await expect.poll(policyName).toBe("Standard");
+
+  await back();
+  await button("New SLA policy").click();
+  await page.getByRole("textbox", { name: "Name" }).fill("Outages");
+  await button("Add condition").click();
+  await page.getByRole("option", { name: "Subject" }).click();
+  await page.getByRole("textbox", { name: "Value" }).fill("outage");
+  for (const name of ["First response", "Next response", "Resolution"]) await target(name).clear();
+  await button("Review changes").click();
+  await expect(page.getByText("Enter at least one target.", { exact: true })).toBeVisible();
+  await target("First response").fill("0.25");
+  await checkScreen(page, "sla-editor");
+  await publish(page);
+  await ada.update(chat.id, { subject: "Outage in Berlin" });
+  expect((await ada.conversation(chat.id)).sla).toMatchObject({
+    policy: "Outages",
+    targets: [{ metric: "first_response", target_ms: 900_000 }],
+  });
+
+  await back();
+  await expect(page.getByRole("table", { name: "SLAs" }).getByRole("link")).toHaveText([/^Outages/, /^Standard/]);
+  await checkScreen(page, "sla-list");
+  await button("Move down").first().click();
+  await publish(page);
+  await expect.poll(policyName).toBe("Standard");
+});
+
+test("an agent sees countdowns, warnings and breaches, and the customer sees none", async ({
+  workspace,
+  mia,
+  open,
+}) => {
+  await workspace.load(`
+    [[sla]]
+    name = "Urgent"
+    conditions.all = [{ field = "priority", operator = "at_least", values = ["9"] }]
+    first_response = "1s"
+    next_response = "1h"
+    resolution = "8h"
+
+    [[sla]]
+    name = "Support"
+    conditions.all = [{ field = "queue", operator = "is", values = ["Support"] }]
+    first_response = "5m"
+    warning_percent = 1
+  `);
+  await workspace.chat("Bo Chen", "Where is my parcel?");
+  await mia.accept();
+  const chat = await workspace.chat("Ann Lee", "I was charged twice");
+  await mia.accept(chat.id);
+  const ui = agentInbox(await open(mia, "/inbox/sla-at-risk"));
+  await expect(ui.rows).toHaveText([/Bo Chen.*m left/, /Ann Lee.*m left/]);
+  await ui.select("Ann Lee");
+  await expect(ui.log.getByText("SLA at risk (Support)")).toHaveCount(1);
+
+  await mia.update(chat.id, { priority: 9 });
+  await expect(ui.rows).toHaveText([/Ann Lee.*overdue/, /Bo Chen/]);
+  await expect(ui.log.getByText("SLA breached (Urgent)")).toHaveCount(1);
+  const view = ui.page.getByRole("link", { name: /SLA at risk/ });
+  await expect(view).toContainText("2");
+  await checkScreen(ui.page, "sla-at-risk");
+
+  const header = ui.pane.locator("header").first();
+  const panel = ui.panel.getByRole("region", { name: "SLA" });
+  await ui.send("Let me check.");
+  await expect(panel).toContainText("Breached");
+  await expect(view).toContainText("1");
+  for (const text of ["Any news?", "And now?"]) {
+    await chat.send(text);
+    await expect(header).toContainText("Next response");
+    await ui.send("Almost done.");
+    await expect(header).toContainText("Resolution");
+  }
+  await mia.update(chat.id, { status: "pending" });
+  await expect(panel).toContainText(/Met.*Paused, (7h|8h)/);
+
+  expect(await chat.person.conversation(chat.id)).not.toHaveProperty("sla");
+  expect((await chat.person.entries(chat.id)).map(({ content }) => content.kind)).not.toContain("sla");
+});

@@ -1,0 +1,54 @@
+//! The times in a conversation from which automation rules count.
+
+use serde::{Deserialize, Serialize};
+
+use super::Conversation;
+use crate::automation::ElapsedSince;
+use crate::command::Author;
+use crate::event::EntryKind;
+use crate::ids::Millis;
+
+/// Times in Unix milliseconds. Zero means never.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Activity {
+    customer_message_ms: Millis,
+    agent_reply_ms: Millis,
+    pub status_change_ms: Millis,
+    /// The number of runs of rules that set the status since the last message.
+    pub status_runs: u16,
+}
+
+impl Activity {
+    pub(crate) fn record(&mut self, entry: &EntryKind, at_ms: Millis) {
+        if let EntryKind::Message { author, .. }
+        | EntryKind::File {
+            author, private: false, ..
+        } = entry
+        {
+            match author {
+                Author::Customer => self.customer_message_ms = at_ms,
+                Author::Agent { .. } | Author::Participant { .. } => self.agent_reply_ms = at_ms,
+                _ => return,
+            }
+            self.status_runs = 0;
+        }
+    }
+
+    pub(crate) fn last_message_ms(&self) -> Millis {
+        self.customer_message_ms.max(self.agent_reply_ms)
+    }
+}
+
+impl Conversation {
+    /// Returns the start of a period, or `None` if that period is not running.
+    pub(crate) fn period_start_ms(&self, since: ElapsedSince) -> Option<Millis> {
+        let activity = &self.tracking.activity;
+        let (start_ms, is_running) = match since {
+            ElapsedSince::Created => (self.started_at_ms, true),
+            ElapsedSince::CustomerMessage => (activity.customer_message_ms, self.awaiting_reply),
+            ElapsedSince::AgentReply => (activity.agent_reply_ms, !self.awaiting_reply),
+            ElapsedSince::StatusChange => (activity.status_change_ms.max(self.started_at_ms), true),
+        };
+        (is_running && start_ms > 0 && self.open()).then_some(start_ms)
+    }
+}

@@ -1,0 +1,46 @@
+//! The SLA fields of a conversation's row.
+
+use super::{Alarm, Conversation};
+use crate::ids::Millis;
+use crate::sla::{ConversationSla, SlaMetric};
+use crate::state::rows::sla::OwedResponse;
+
+impl Conversation {
+    pub(crate) fn sla(&self) -> Option<&ConversationSla> {
+        self.tracking.sla.as_deref()
+    }
+
+    /// Records that the customer is waiting for a reply.
+    pub(crate) fn owe_response(&mut self) {
+        if self.tracking.owed == OwedResponse::Nothing {
+            self.tracking.owed = OwedResponse::Next;
+        }
+    }
+
+    /// Records that a person has replied to the customer.
+    pub(crate) fn record_response(&mut self) {
+        self.tracking.owed = OwedResponse::Nothing;
+    }
+
+    /// Makes sure that the SLA timer fires no later than `due_ms`.
+    ///
+    /// The timer is never postponed. It fires early, finds nothing to do and is set again, which is much cheaper than
+    /// moving it with every message of a chat.
+    pub(crate) fn arm_sla_timer(&mut self, due_ms: Millis) {
+        if self.alarm(Alarm::Sla).is_none_or(|armed_ms| due_ms < armed_ms) {
+            self.set_alarm(Alarm::Sla, due_ms);
+        }
+    }
+
+    /// Returns whether the SLA differs from that of `before` in a way that must be pushed to clients. It is not pushed
+    /// when a message merely starts or stops the next response clock, which would double the traffic of a chat.
+    pub(super) fn shows_sla_change(&self, before: &Self) -> bool {
+        match (before.sla(), self.sla()) {
+            (Some(old), Some(new)) if self.tracking.owed != before.tracking.owed => {
+                let differs = |metric| old.clock(metric) != new.clock(metric);
+                old.policy != new.policy || differs(SlaMetric::FirstResponse) || differs(SlaMetric::Resolution)
+            }
+            (old, new) => old != new,
+        }
+    }
+}

@@ -5,6 +5,7 @@
 
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -13,6 +14,12 @@ use serde_json::json;
 
 use super::fixture::{MessageFixture, NODES};
 use super::{MessagesArgs, binary, drive, idle, search};
+use crate::machine::CpuTimes;
+
+/// A cluster is idle if its nodes together use less than this share of a core during [`IDLE_WINDOW`].
+const IDLE_CORES: f64 = 0.25;
+const IDLE_WINDOW: Duration = Duration::from_secs(3);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The arguments of `kaiwa-bench automation`.
 #[derive(Debug, Args)]
@@ -96,6 +103,26 @@ async fn start(load: &MessagesArgs, dir: &Path, settings: &str) -> Result<Messag
     Ok(fixture)
 }
 
+/// Waits for indexing and segment merges, which would otherwise be charged to the cluster that was filled last.
+async fn wait_until_idle(fixture: &MessageFixture) -> Result<()> {
+    let cluster = &fixture.cluster;
+    let pids: Vec<u32> = cluster.ids().into_iter().filter_map(|node| cluster.pid(node)).collect();
+    let deadline = Instant::now() + IDLE_TIMEOUT;
+    loop {
+        let before = CpuTimes::now(&pids)?;
+        tokio::time::sleep(IDLE_WINDOW).await;
+        let cores = CpuTimes::now(&pids)?.since(&before).processes.iter().sum::<f64>() / IDLE_WINDOW.as_secs_f64();
+        let lag = total(fixture, "kaiwa_index_lag_events", "").await?;
+        if cores < IDLE_CORES && lag == 0.0 {
+            return Ok(());
+        }
+        ensure!(
+            Instant::now() < deadline,
+            "the cluster still uses {cores:.2} cores, and its index is {lag} events behind"
+        );
+    }
+}
+
 /// Returns the highest rate with `--find-max`, and otherwise the messages per second of the nodes' CPU time.
 async fn throughput(load: &MessagesArgs, fixture: &MessageFixture, round: u64) -> Result<f64> {
     if load.find_max {
@@ -137,6 +164,9 @@ async fn measure(args: &AutomationArgs) -> Result<bool> {
         start(load, &dir.join("without"), "").await?,
         start(load, &dir.join("with"), &settings(args)).await?,
     ];
+    for cluster in &clusters {
+        wait_until_idle(cluster).await?;
+    }
     let unit = if load.find_max {
         "messages/s"
     } else {

@@ -11,21 +11,24 @@ use messaging::inbound::Event;
 use messaging::{Adapter, EventSink};
 use parking_lot::Mutex;
 use protocol::channel_health::{CONNECTION_FAILED, MISCONFIGURED};
+use runtime::clock::now_ms;
 use runtime::metrics;
 use tokio::time::{Instant, sleep};
 
 use crate::inbound::store_event;
 use crate::messaging::health::{Observation, record_problem};
+use crate::messaging::renewal::renew_if_due;
 use crate::messaging::state::AccountStore;
 use crate::registry::ActiveChannel;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 const RETRY_MIN: Duration = Duration::from_millis(500);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 /// How often an event that needs the archive is retried. The account's later events wait meanwhile.
 const ARCHIVE_RETRIES_MAX: u32 = 5;
 
-/// Reports an account's health, and holds its connection if it has one.
+/// Reports an account's health, renews its token, and holds its connection if it has one.
 pub(crate) struct AccountMonitor<'a> {
     state: &'a AppState,
     leader: &'a LeaderContext,
@@ -57,7 +60,21 @@ impl<'a> AccountMonitor<'a> {
                 _ => self.record_connection(None).await,
             }
         };
-        tokio::join!(connection, self.report(active));
+        tokio::join!(connection, self.report(active), self.renew(active));
+    }
+
+    async fn renew(&self, active: &Result<ActiveChannel, String>) {
+        let adapter = active.as_ref().ok().and_then(|active| active.channel.adapter());
+        let Some(adapter) = adapter.filter(|adapter| adapter.expiring_secret().is_some()) else {
+            return;
+        };
+        loop {
+            if let Err(problem) = Box::pin(renew_if_due(self.state, self.store, adapter, now_ms())).await {
+                let (tenant, account) = (self.store.tenant, &self.store.account.name);
+                tracing::warn!(%tenant, account, code = problem.code, "failed to renew an access token, will retry");
+            }
+            sleep(RENEWAL_CHECK_INTERVAL).await;
+        }
     }
 
     async fn record(&self, observation: Observation<'_>) {

@@ -8,6 +8,7 @@ mod contact;
 pub(crate) mod intake;
 mod names;
 pub mod redaction;
+mod segments;
 mod status;
 
 use std::sync::Arc;

@@ -38,7 +38,7 @@ use crate::channel::{Capabilities, SendResult};
 use crate::email::outgoing;
 use crate::inbound::last_inbound;
 use crate::message::OutboundMessage;
-use crate::messaging::health::{ACCOUNT_ERROR, Observation};
+use crate::messaging::health::{ACCOUNT_ERROR, Observation, SENDING_DELAYED};
 use crate::messaging::state::{AccountStore, PartialSend};
 use crate::registry::{self, ActiveChannel};
 use crate::{Account, entries_after};
@@ -402,8 +402,15 @@ impl ChannelSender {
         };
         metrics::channel_sent(result.label());
         let is_accepted = matches!(result, SendResult::Accepted(_));
-        if let SendResult::AccountError(reason) = &result {
-            self.observe(Observation::Problem(ACCOUNT_ERROR, reason)).await;
+        match &result {
+            SendResult::AccountError(reason) => self.observe(Observation::Problem(ACCOUNT_ERROR, reason)).await,
+            SendResult::Retry(reason, _) if !self.capabilities.is_notification_only() => {
+                self.observe(Observation::Problem(SENDING_DELAYED, reason)).await
+            }
+            SendResult::Rejected(_) if self.active.is_ok() => {
+                self.observe(Observation::Undelivered(going.conversation)).await
+            }
+            _ => {}
         }
         let status = match parts::mention_progress(result, progress.sent) {
             SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
@@ -562,8 +569,7 @@ impl ChannelSender {
     /// Returns a signed URL from which a provider or a customer can download a file.
     fn file_url(&self, file: FileId) -> Result<String, String> {
         let keys = self.leader.unsealer();
-        let near = (&keys, self.leader.shards.node().0);
-        let url = files::routes::signed_url(near, self.tenant, file, FILE_LINK_TTL_S);
+        let url = files::routes::signed_url(&keys, &self.state.public_url, self.tenant, file, FILE_LINK_TTL_S);
         url.ok_or_else(|| format!("no download link is available yet for the file {file}"))
     }
 

@@ -44,7 +44,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// # Errors
 /// Returns 404 `unknown_channel` if the account does not exist, is misconfigured or does not accept webhooks, 401
 /// `bad_signature` if the signature is invalid, and 400 `invalid_webhook` if the payload cannot be parsed. Returns 422
-/// `invalid_event` if an event cannot be stored, or 422 `unknown_account` if one is for a business number or page that
+/// `invalid_event` if no event can be stored, or 422 `unknown_account` if one is for a business number or page that
 /// has no channel account. The other events of the request are then stored.
 #[utoipa::path(
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
@@ -102,6 +102,7 @@ async fn process_payload(
         now_ms: now_ms(),
     };
     let Webhook { events, response } = parse(state, tenant, &name, &active, &request).await?;
+    let event_count = events.len();
     let own_id = active.channel.account_id();
     let is_own = |event: &Event| own_id.is_none() || account_of(event).is_none_or(|id| Some(id) == own_id);
     let (own, others): (Vec<Event>, Vec<Event>) = events.into_iter().partition(is_own);
@@ -117,6 +118,10 @@ async fn process_payload(
                 problems.push(report_unknown_account(state, tenant, &name, id).await);
             }
         }
+    }
+    // Services redeliver a refused batch for days, and then disable the webhook. The account's page shows the bad events.
+    if problems.len() < event_count {
+        problems.retain(|problem| problem.code != "invalid_event");
     }
     // Some services redeliver only after a server error.
     if let Some(problem) = problems.into_iter().max_by_key(|problem| problem.status) {

@@ -582,18 +582,12 @@ pub async fn read_content(state: &AppState, tenant: TenantId, file: FileId) -> R
 
 /// Returns an absolute download URL for `file` that works without a token for `for_s` seconds.
 ///
-/// The URL points to the node with the ID `near` if possible, and otherwise to the first node that is not draining.
-/// Returns `None` if the tenant has no signing key yet or no such node has a public address.
-pub fn signed_url((keys, near): (&Unsealer, u64), tenant: TenantId, file: FileId, for_s: u64) -> Option<String> {
+/// `origin` has no trailing slash. Returns `None` if the tenant has no signing key yet.
+pub fn signed_url(keys: &Unsealer, origin: &str, tenant: TenantId, file: FileId, for_s: u64) -> Option<String> {
     let key = keys.token_key(tenant, &link_key(tenant)).ok()??;
-    let directory = &*keys.metadata;
-    let staying = |(node, _): &(&u64, &String)| !directory.draining.contains(node);
-    let mut staying = directory.nodes.iter().filter(staying);
-    let first = staying.clone().next();
-    let (_, node) = staying.find(|(node, _)| **node == near).or(first)?;
     let exp = unix_now_s() + for_s;
     let signed = LinkClaims { file, part: None, exp }.sign(tenant, &key).ok()?;
-    Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
+    Some(format!("{origin}/v1/files/{file}?link={signed}"))
 }
 
 /// Returns the metadata of a finished file, or `unknown_file` if `identity` may not read its conversation.

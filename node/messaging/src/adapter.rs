@@ -66,6 +66,19 @@ pub trait Adapter: Send + Sync {
         ))
     }
 
+    /// Returns the field key of a secret that expires unless [`Self::renew_secret`] replaces it every few weeks.
+    fn expiring_secret(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns a new value for [`Self::expiring_secret`]. It must be safe to repeat if the result cannot be saved.
+    ///
+    /// # Errors
+    /// Fails if the service cannot be asked, or if the secret has already expired.
+    async fn renew_secret(&self) -> Result<String, Failure> {
+        Err(Failure::permanent("the service's credentials do not expire"))
+    }
+
     /// Returns the account's message templates in every language and status.
     ///
     /// # Errors

@@ -91,6 +91,8 @@ pub struct Field {
 impl Field {
     /// The origin that replaces all of the service's API hosts, such as a proxy or a test server.
     pub(crate) const API_URL: Self = Self::new("api_url", FieldKind::Text).advanced();
+    /// The version in the paths of the service's API. Each service adds its own default.
+    pub(crate) const API_VERSION: Self = Self::new("api_version", FieldKind::Text).advanced();
 
     /// Declares a required field.
     pub(crate) const fn new(key: &'static str, kind: FieldKind) -> Self {
@@ -168,6 +170,11 @@ impl Settings {
     pub(crate) fn required(&self, key: &'static str) -> Result<String, SettingsError> {
         let value = self.get(key).map(str::to_owned);
         value.ok_or_else(|| SettingsError::new(key, "a value is required"))
+    }
+
+    /// Returns [`Field::API_VERSION`], escaped for use in a path.
+    pub(crate) fn api_version(&self) -> Result<String, SettingsError> {
+        Ok(crate::transport::segment(&self.required(Field::API_VERSION.key)?))
     }
 
     /// Returns [`Field::API_URL`] or else `default`, without a trailing slash.

@@ -1,5 +1,6 @@
 //! The health of a channel account on a messaging service. It contains no customer data.
 
+use routing::ids::ConversationId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -35,6 +36,9 @@ pub struct ChannelProblem {
     pub code: String,
     /// The description of the last occurrence.
     pub detail: String,
+    /// For `delivery_failed`, a conversation in which it recently occurred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversation: Option<ConversationId>,
     /// The time of the first occurrence, in Unix milliseconds.
     pub since_ms: u64,
     /// The time of the last occurrence, in Unix milliseconds.

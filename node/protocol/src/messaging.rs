@@ -103,6 +103,28 @@ pub struct ChatMessage {
     /// Whether the sender forwarded the message from another chat.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_forwarded: bool,
+    /// The position of this text in a long SMS whose segments arrived separately. Once all have arrived, another
+    /// message has the whole text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub segment: Option<ChatSegment>,
+}
+
+/// The position of a segment in a concatenated SMS (3GPP TS 23.040, 9.2.3.24.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChatSegment {
+    /// The number that the segments of one message share.
+    pub reference: u16,
+    /// The number of this segment, from 1.
+    pub number: u8,
+    /// The number of segments in the message.
+    pub count: u8,
+}
+
+impl ChatSegment {
+    /// Returns the prefix of the segment's text.
+    pub fn label(self) -> String {
+        format!("[Part {} of {}] ", self.number, self.count)
+    }
 }
 
 impl ChatMessage {

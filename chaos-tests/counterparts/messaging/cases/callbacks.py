@@ -67,7 +67,7 @@ def bad_event_in_a_batch(shop):
                 events = [provider.item(text) for text in texts]
                 del events[1]["message_create"]["sender_id"]
         for _ in range(2):
-            assert (response := provider.post(provider.webhook(provider.batch(*events)))).status == 422, response
+            assert (response := provider.post(provider.webhook(provider.batch(*events)))).status == 200, response
         assert shop.conversation(provider).texts() == ["One", "Three"]
         eventually("the page shows the problem", lambda: "invalid_event" in shop.problems(provider))
 

@@ -77,7 +77,8 @@ def blocked_by_customer(shop):
         first, _ = conversation.say("One"), conversation.say("Two")
         failure = conversation.failure()
         assert [message.content for message in sent(provider)] == ["Two"]
-        assert failure["of"] == first and not failure.get("unconfirmed") and not shop.problems(provider), failure
+        assert failure["of"] == first and not failure.get("unconfirmed"), failure
+        assert shop.problems(provider) == ["delivery_failed"], shop.problems(provider)
 
     for_each(shop.open_all(refusals), check)
 

@@ -8,7 +8,7 @@ use engine::service::request_key::RequestKey;
 use messaging::inbound::ChatEvent;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
-use protocol::messaging::{ChatAction, ChatDetails, ChatMessage, NoticeKind, Referral};
+use protocol::messaging::{ChatAction, ChatDetails, ChatMessage, ChatSegment, NoticeKind, Referral};
 use routing::channels::{ProviderId, provider_id};
 use routing::chat::{
     ChatEventKind, ChatInput, ChatSummary, REFERRAL_ATTRIBUTES, REPLY_DEADLINE, RecordChatEvent, ResolvedStart,
@@ -16,7 +16,7 @@ use routing::chat::{
 use routing::command::Command;
 use routing::contacts::NAME;
 use routing::event::{EntryKind, Receipt};
-use routing::ids::{Channel, FileId};
+use routing::ids::{Channel, ConversationId, FileId, Seq};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, EVENT_FILES_MAX, REPLY_CONTEXT_MAX_BYTES};
 use runtime::clock::{new_id, now_ms};
 use runtime::metrics;
@@ -24,14 +24,42 @@ use runtime::problem::Problem;
 
 use super::contact::Contact;
 use super::intake::{classify, is_stop_keyword, opt_out};
-use super::{Outcome, Receiver, find_chat, names, redaction};
+use super::{Outcome, Receiver, find_chat, names, redaction, segments};
 use crate::messaging::health;
 use crate::{entries_after, truncate};
 
 /// The delay in milliseconds up to which the time of a message's entry stands for the service's timestamp.
 const PROMPT_DELIVERY_MS: u64 = 60_000;
+/// The suffix that turns the ID of a message into the ID of its continuation.
+const CONTINUATION: &str = "#more";
+/// The least time in which a person deletes a message, in milliseconds. A deletion cannot overtake a quicker delivery.
+const DELETION_DELAY_MIN_MS: u64 = 1_000;
+/// The number of entries before a late message that are searched for its deletion.
+const OVERTAKING_ENTRIES_MAX: u64 = 64;
 
-pub(super) async fn store(receiver: Receiver<'_>, event: ChatEvent) -> Result<Outcome, Problem> {
+/// Stores an event. A text that is too long for one entry continues in further messages.
+pub(super) async fn store(receiver: Receiver<'_>, mut event: ChatEvent) -> Result<Outcome, Problem> {
+    let mut overflow = match &mut event.action {
+        ChatAction::Message { message } => split_overflow(&mut message.text),
+        _ => String::new(),
+    };
+    let outcome = Box::pin(store_one(receiver, event.clone())).await?;
+    while !overflow.is_empty() {
+        let rest = split_overflow(&mut overflow);
+        let message = ChatMessage::text(std::mem::replace(&mut overflow, rest));
+        event.id += CONTINUATION;
+        event.action = ChatAction::Message { message };
+        Box::pin(store_one(receiver, event.clone())).await?;
+    }
+    Ok(outcome)
+}
+
+/// Removes and returns the end of `text` that does not fit in an entry.
+fn split_overflow(text: &mut String) -> String {
+    text.split_off(text.floor_char_boundary(BODY_MAX_BYTES))
+}
+
+async fn store_one(receiver: Receiver<'_>, event: ChatEvent) -> Result<Outcome, Problem> {
     let mut contact = Contact::find(receiver, &event.chat, is_address_change(&event.action)).await?;
     // What the business sent stays on record, and a blocked customer can still have a message deleted.
     let is_exempt = matches!(event.action, ChatAction::Echo { .. } | ChatAction::Deletion { .. });
@@ -58,8 +86,23 @@ pub(super) async fn store(receiver: Receiver<'_>, event: ChatEvent) -> Result<Ou
     };
     health::record_inbound(receiver.state, receiver.tenant, receiver.account).await;
     let Some(receipt) = receipt else {
+        if incoming.target().is_some() {
+            let detail = "a reaction, edit or deletion was skipped, because no conversation with its chat was found";
+            health::record_problem(
+                receiver.state,
+                receiver.tenant,
+                receiver.account,
+                "unmatched_event",
+                detail,
+            )
+            .await;
+        }
         return Ok(Outcome::Unmatched);
     };
+    // A redelivery comes here too, in case the first attempt ended before this step.
+    if let Some(next) = incoming.follow_up(&receipt).await? {
+        Box::pin(store_one(receiver, next)).await?;
+    }
     if receipt.repeated {
         return Ok(Outcome::Duplicate);
     }
@@ -132,6 +175,87 @@ impl Incoming<'_> {
         .await
     }
 
+    /// Returns the event that must be stored as a consequence of this one.
+    async fn follow_up(&self, receipt: &Receipt) -> Result<Option<ChatEvent>, Problem> {
+        let Some(conversation) = receipt.conversation else {
+            return Ok(None);
+        };
+        let target = match (&self.event.action, receipt.seq) {
+            (
+                ChatAction::Message {
+                    message: ChatMessage {
+                        segment: Some(segment), ..
+                    },
+                },
+                _,
+            ) => {
+                return self.completed_message(conversation, *segment).await;
+            }
+            (ChatAction::Message { .. }, Some(seq)) if self.was_deleted_before(conversation, seq).await? => {
+                self.event.id.clone()
+            }
+            (ChatAction::Deletion { target }, _) if self.has_continuation(target).await? => {
+                format!("{target}{CONTINUATION}")
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(ChatEvent {
+            id: format!("{target}#deleted"),
+            action: ChatAction::Deletion { target },
+            ..self.event.clone()
+        }))
+    }
+
+    async fn has_continuation(&self, message_id: &str) -> Result<bool, Problem> {
+        let next = provider_id(self.receiver.account, &format!("{message_id}{CONTINUATION}"));
+        let query = self.contact.chat_query(Some(next), EvictedChats::Excluded);
+        let chat = find_chat(self.receiver.state, self.receiver.tenant, query).await?;
+        Ok(chat.is_some_and(|chat| chat.target.is_some()))
+    }
+
+    /// Returns whether the deletion of this message, which is the entry `seq`, arrived before the message.
+    async fn was_deleted_before(&self, conversation: ConversationId, seq: Seq) -> Result<bool, Problem> {
+        if self
+            .event
+            .at_ms
+            .is_none_or(|at_ms| now_ms().saturating_sub(at_ms) < DELETION_DELAY_MIN_MS)
+        {
+            return Ok(false);
+        }
+        let after = seq.saturating_sub(OVERTAKING_ENTRIES_MAX);
+        let entries = match entries_after(self.receiver.state, self.receiver.tenant, conversation, after).await {
+            // A message must not depend on the archive.
+            Err(problem) if problem.code.starts_with("archive_") => return Ok(false),
+            entries => entries?,
+        };
+        let deletion = ChatAction::Deletion {
+            target: self.event.id.trim_end_matches(CONTINUATION).to_owned(),
+        };
+        Ok(entries.iter().any(|entry| match &entry.kind {
+            EntryKind::ChannelEvent(event) if event.target.is_none() => {
+                ChatDetails::decode(&event.details).action == deletion
+            }
+            _ => false,
+        }))
+    }
+
+    /// Returns the long SMS that `segment` belongs to, if all its segments are stored.
+    async fn completed_message(
+        &self,
+        conversation: ConversationId,
+        segment: ChatSegment,
+    ) -> Result<Option<ChatEvent>, Problem> {
+        let entries = entries_after(self.receiver.state, self.receiver.tenant, conversation, 0).await?;
+        Ok(segments::join(&entries, segment).map(|(seq, text)| ChatEvent {
+            // Concurrent segments derive the same ID, so the message is stored once.
+            id: format!("joined:{conversation}:{seq}"),
+            action: ChatAction::Message {
+                message: ChatMessage::text(format!("[Joined from {} parts] {text}", segment.count)),
+            },
+            ..self.event.clone()
+        }))
+    }
+
     /// Commits an event that is not a customer's message. Returns `None` if there is no conversation for it.
     async fn commit_event(&self) -> Result<Option<Receipt>, Problem> {
         let Receiver {
@@ -148,9 +272,9 @@ impl Incoming<'_> {
             let query = self.contact.chat_query(Some(self.provider), EvictedChats::Excluded);
             self.receiver.find_after_sending(query).await?;
         }
-        // A deletion that missed its message would leave the content in place.
+        // An edit or a deletion that missed its message would leave the old content in place.
         let evicted = match action {
-            ChatAction::Deletion { .. } => EvictedChats::Required,
+            ChatAction::Edit { .. } | ChatAction::Deletion { .. } => EvictedChats::Required,
             _ => EvictedChats::IfReadable,
         };
         let chat = find_chat(state, tenant, self.contact.chat_query(target, evicted)).await?;

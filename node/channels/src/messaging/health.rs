@@ -6,7 +6,7 @@ use engine::AppState;
 use engine::actors::leader_context::LeaderContext;
 pub(crate) use protocol::channel_health::ACCOUNT_ERROR;
 use protocol::channel_health::{CONNECTION_FAILED, ChannelHealth, ChannelProblem};
-use routing::ids::TenantId;
+use routing::ids::{ConversationId, TenantId};
 use runtime::cache::TtlCache;
 use runtime::clock::now_ms;
 use tokio::time::timeout;
@@ -18,6 +18,9 @@ use crate::truncate;
 const PRECISION_MS: u64 = 60_000;
 /// The longest delay that recording adds to a webhook's response.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
+/// The code of a temporary failure to send, which ends with the next accepted message.
+pub(crate) const SENDING_DELAYED: &str = "sending_delayed";
+const DELIVERY_FAILED: &str = "delivery_failed";
 const DETAIL_MAX_BYTES: usize = 500;
 
 /// The observations that this node made in the last few seconds, by tenant, account and code.
@@ -29,6 +32,8 @@ pub(crate) struct RecentObservations(TtlCache<(TenantId, String, &'static str), 
 pub(crate) enum Observation<'a> {
     Received,
     Sent,
+    /// A message of this conversation failed permanently. The reason can quote the customer, so it stays there.
+    Undelivered(ConversationId),
     /// The state of the connection, or `None` if the account has none.
     Connection(Option<bool>),
     /// A problem's code and description, which must not contain customer data.
@@ -51,6 +56,21 @@ impl Observation<'_> {
             Self::Sent => {
                 health.last_sent_ms = Some(health.last_sent_ms.map_or(now_ms, advance));
                 Self::Resolved(ACCOUNT_ERROR).apply(health, now_ms);
+                Self::Resolved(SENDING_DELAYED).apply(health, now_ms);
+            }
+            Self::Undelivered(conversation) => {
+                Observation::Problem(
+                    DELIVERY_FAILED,
+                    "a message could not be delivered; its conversation shows the reason",
+                )
+                .apply(health, now_ms);
+                // Replacing the example only with the time keeps a failing campaign from writing for every message.
+                let mut problems = health.problems.iter_mut();
+                if let Some(problem) =
+                    problems.find(|problem| problem.code == DELIVERY_FAILED && problem.last_ms == now_ms)
+                {
+                    problem.conversation = Some(conversation);
+                }
             }
             Self::Connection(connected) => {
                 health.connected = connected;
@@ -66,6 +86,7 @@ impl Observation<'_> {
                     None => health.problems.push(ChannelProblem {
                         code: code.to_owned(),
                         detail,
+                        conversation: None,
                         since_ms: now_ms,
                         last_ms: now_ms,
                     }),

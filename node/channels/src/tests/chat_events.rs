@@ -273,7 +273,12 @@ async fn a_bad_event_costs_only_that_event() {
     let shop = Shop::new().await;
     let messages = json!({"messages": [{"id": "a", "type": "text"}, text("b", "Hello")]});
     let result = shop.post(vec![("100", "messages", messages)]).await;
-    assert_eq!(result, (422, "invalid_event".to_owned()));
+    assert_eq!(result, (200, String::new()));
+    let only_bad = json!({"messages": [{"id": "a", "type": "text"}]});
+    assert_eq!(
+        shop.post(vec![("100", "messages", only_bad)]).await,
+        (422, "invalid_event".to_owned())
+    );
     assert_eq!(shop.entries("message").await.len(), 1);
 }
 

@@ -20,7 +20,7 @@ use crate::inbound::active_channel;
 use crate::message::OutboundMessage;
 use crate::messaging::health::{Observation, record_problem};
 use crate::messaging::state::AccountStore;
-use crate::messaging::templates;
+use crate::messaging::{renewal, templates};
 
 const TOKEN: &str = "7001:an-invented-bot-token";
 const BOT: &str = "messaging-accounts/bot";
@@ -50,6 +50,8 @@ async fn serve(State(requests): State<Requests>, uri: Uri, body: String) -> (Sta
     };
     let body = if path.ends_with("/200/message_templates") {
         json!({"data": [template("ready", "APPROVED"), template("sale", "PENDING")]})
+    } else if uri == "/refresh_access_token?grant_type=ig_refresh_token&access_token=IG-an-invented-valid-token" {
+        json!({"access_token": "IG-an-invented-renewed-token", "token_type": "bearer", "expires_in": 5_183_944})
     } else if path.contains("an-invented-bot-token") {
         let username = if path.contains("7002") { "other_bot" } else { "shop_bot" };
         json!({"ok": true, "result": {"first_name": "Shop", "username": username, "message_id": 9}})
@@ -465,4 +467,36 @@ async fn a_campaign_has_a_template_exactly_if_its_service_needs_one() {
         (422, "templates_unsupported")
     );
     save("shop", "template", template).await.ok();
+}
+
+#[tokio::test]
+async fn an_instagram_token_is_renewed_after_a_week() {
+    for (token, days, stored, problems) in [
+        ("valid", 6, "valid", vec![]),
+        ("valid", 8, "renewed", vec![]),
+        ("revoked", 8, "revoked", vec!["renewal_failed"]),
+    ] {
+        let fixture = Fixture::new().await;
+        let secret = |kind: &str| json!({"value": format!("IG-an-invented-{kind}-token"), "hosts": ["127.0.0.1"]});
+        fixture.node.resource("secret", "meta", secret(token)).await.ok();
+        let secrets = json!({"access_token": "meta", "app_secret": "meta", "verify_token": "meta"});
+        let driver = json!({"name": "instagram", "options": {"api_url": fixture.url}, "secrets": secrets});
+        let account = json!({"channel": "instagram", "driver": driver});
+        fixture.node.resource("channel", "shop", account).await.ok();
+
+        let state = &fixture.node.state;
+        let active = active_channel(state, OWN_TENANT, "shop").await.unwrap();
+        let store = AccountStore::new(state, OWN_TENANT, "shop");
+        let now_ms = fixture.node.node.state.read().at_ms() + days * 86_400_000;
+        renewal::renew_if_due(state, &store, active.channel.adapter().unwrap(), now_ms)
+            .await
+            .unwrap();
+
+        assert_eq!(json!(fixture.secret("meta").await), secret(stored));
+        let health = store.read().await.unwrap().channel_health;
+        assert_eq!(
+            Vec::from_iter(health.problems.iter().map(|problem| problem.code.as_str())),
+            problems
+        );
+    }
 }

@@ -278,9 +278,25 @@ impl InvitationSender {
     }
 
     async fn invite(&self, conversation: ConversationId, ended_at_ms: Millis, number: u64) -> Result<(), Problem> {
-        match self.recipient(conversation, ended_at_ms).await? {
-            Some(to) => self.send(to, number).await,
-            None => Ok(()),
+        let Some(invitee) = self.recipient(conversation, ended_at_ms).await? else {
+            return Ok(());
+        };
+        let Some(reason) = self.send(invitee, number).await? else {
+            return Ok(());
+        };
+        tracing::warn!(tenant = %self.tenant, survey = self.name, %conversation, "skipped a survey invitation");
+        metrics::effect_skipped(Survey::KIND);
+        let by = Identity::operator(self.tenant, Survey::KIND);
+        let note = Command::PostNote {
+            conversation,
+            by: by.principal(),
+            body: Text::plain(format!("The survey \"{}\" was not sent: {reason}", self.name)).into(),
+        };
+        // The key differs from the invitation's, whose rejection the state may remember.
+        let instance = !xxh3_64(self.name.as_bytes());
+        match self.state.submit(&by, RequestKey { instance, number }, note).await {
+            Err(problem) if problem.status == 429 || problem.status >= 500 => Err(problem),
+            _ => Ok(()),
         }
     }
 
@@ -321,16 +337,9 @@ impl InvitationSender {
             conversation,
             survey,
         };
-        let first_node = || state.backend.metadata().nodes.values().next().cloned();
-        let site = self.later.base_url.clone().or_else(first_node).unwrap_or_default();
+        let site = self.later.base_url.as_deref().unwrap_or(&state.public_url);
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
         let mut values = template_values(&self.campaign, &customer, link);
-        // Retrying cannot supply a missing value, and would hold up every later customer.
-        if let Err(error) = self.campaign.render(&values) {
-            tracing::warn!(%tenant, survey = self.name, %conversation, %error, "skipped a survey invitation");
-            metrics::effect_skipped(Survey::KIND);
-            return Ok(None);
-        }
         values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
         let to = CampaignRecipient {
             address: address.to_owned(),
@@ -341,9 +350,13 @@ impl InvitationSender {
         Ok(Some(Invitee { to, email_language }))
     }
 
-    /// Sends a survey invitation, or skips it if it is permanently rejected, for example for lack of consent. Returns
-    /// an error if a retry may succeed.
-    async fn send(&self, Invitee { to, email_language }: Invitee, number: u64) -> Result<(), Problem> {
+    /// Sends a survey invitation. Returns the reason if it is permanently rejected, except for lack of consent, and an
+    /// error if a retry may succeed.
+    async fn send(&self, Invitee { to, email_language }: Invitee, number: u64) -> Result<Option<String>, Problem> {
+        // Retrying cannot supply a missing value, and would hold up every later customer.
+        if let Err(error) = self.campaign.render(&to.values) {
+            return Ok(Some(error.to_string()));
+        }
         let identity = Identity::operator(self.tenant, Survey::KIND);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
@@ -354,7 +367,7 @@ impl InvitationSender {
             None => Text::plain(text),
         };
         let sent = send_to_recipient(&self.state, &identity, campaign, key, to, format).await;
-        let Err(problem) = sent else { return Ok(()) };
+        let Err(problem) = sent else { return Ok(None) };
         let is_of_the_campaign = matches!(
             problem.code,
             "invalid_value"
@@ -367,11 +380,7 @@ impl InvitationSender {
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {
             return Err(problem);
         }
-        if problem.code != "no_consent" {
-            tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "skipped a survey invitation");
-            metrics::effect_skipped(Survey::KIND);
-        }
-        Ok(())
+        Ok((problem.code != "no_consent").then_some(problem.detail))
     }
 }
 

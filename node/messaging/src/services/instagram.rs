@@ -21,7 +21,7 @@ pub(super) static SERVICE: Service = Service {
         Field::new("account_id", FieldKind::Text).optional(),
         Field::new("login", FieldKind::Text).advanced(),
         meta::APP_ID,
-        meta::API_VERSION.or("v27.0"),
+        Field::API_VERSION.or("v27.0"),
         Field::API_URL,
     ],
     capabilities: Capabilities {

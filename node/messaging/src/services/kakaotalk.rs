@@ -44,6 +44,7 @@ pub(super) static SERVICE: Service = Service {
         Field::new("acknowledgment", FieldKind::Text)
             .or("메시지가 접수되었습니다.")
             .advanced(),
+        Field::API_VERSION.or("v2"),
         Field::API_URL,
     ],
     capabilities: Capabilities {
@@ -72,6 +73,7 @@ pub(super) static SERVICE: Service = Service {
 struct KakaoTalk {
     transport: Arc<dyn Transport>,
     api_url: String,
+    version: String,
     bot_id: String,
     rest_api_key: String,
     skill_secret: String,
@@ -82,6 +84,7 @@ struct KakaoTalk {
 fn build(settings: &Settings, transport: Arc<dyn Transport>) -> Result<Box<dyn Adapter>, SettingsError> {
     Ok(Box::new(KakaoTalk {
         transport,
+        version: settings.api_version()?,
         api_url: settings.api_url("https://bot-api.kakao.com")?,
         bot_id: settings.required("bot_id")?,
         rest_api_key: settings.required("rest_api_key")?,
@@ -100,8 +103,13 @@ impl KakaoTalk {
     }
 
     async fn task(&self, id: &str) -> Result<Response, Failure> {
-        self.call(Request::get(format!("{}/v2/tasks/{}", self.api_url, segment(id))))
-            .await
+        self.call(Request::get(format!(
+            "{}/{}/tasks/{}",
+            self.api_url,
+            self.version,
+            segment(id)
+        )))
+        .await
     }
 
     /// Returns the callback URL of the customer's latest message, unless it has certainly expired or been used.
@@ -122,7 +130,7 @@ impl KakaoTalk {
             "event": { "name": self.event_name, "data": { "text": text } },
             "user": [{ "type": kind, "id": id }],
         });
-        let url = format!("{}/v2/bots/{}/talk", self.api_url, segment(&self.bot_id));
+        let url = format!("{}/{}/bots/{}/talk", self.api_url, self.version, segment(&self.bot_id));
         match outcome(&self.call(Request::post(url).json(&body)).await?)?["taskId"].as_str() {
             Some(task) => self.await_task(task).await,
             None => Ok(()),

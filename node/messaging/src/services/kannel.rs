@@ -11,7 +11,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use encoding_rs::{Encoding, UTF_8};
 use percent_encoding::percent_decode_str;
-use protocol::messaging::{ChatAction, ChatMessage};
+use protocol::messaging::{ChatAction, ChatMessage, ChatSegment};
 
 use super::sms::{self, Numbering};
 use crate::inbound::{
@@ -128,8 +128,9 @@ impl Kannel {
     fn message(&self, request: &WebhookRequest<'_>) -> Option<Event> {
         let mut message = decode(&raw_parameter(request, "text")?, request.parameter("charset"));
         // Kannel joins the segments of a long message, and passes them on separately only if one is overdue.
-        if let Some((number, count)) = raw_parameter(request, "udh").and_then(|header| segment_position(&header)) {
-            message.text = format!("[Part {number} of {count}] {}", message.text);
+        message.segment = raw_parameter(request, "udh").and_then(|header| segment_position(&header));
+        if let Some(segment) = message.segment {
+            message.text.insert_str(0, &segment.label());
         }
         let seconds = request.parameter("time").and_then(|time| time.parse::<u32>().ok());
         Some(Event::Chat(ChatEvent {
@@ -200,7 +201,7 @@ impl Adapter for Kannel {
             });
         }
         Ok(AccountInfo {
-            name: self.sender.clone().unwrap_or_else(|| self.username.clone()),
+            name: self.sender.clone().unwrap_or_else(|| "Kannel".to_owned()),
             handle: self.account_id.clone(),
             chat_url: self.account_id.as_ref().map(|number| format!("sms:{number}")),
             discovered: Vec::new(),
@@ -250,13 +251,21 @@ fn decode(bytes: &[u8], charset: Option<String>) -> ChatMessage {
     }
 }
 
-/// Returns a segment's number and the number of segments from its User Data Header (3GPP TS 23.040, 9.2.3.24).
-fn segment_position(header: &[u8]) -> Option<(u8, u8)> {
+/// Returns a segment's position from its User Data Header (3GPP TS 23.040, 9.2.3.24).
+fn segment_position(header: &[u8]) -> Option<ChatSegment> {
     let mut elements = header.get(1..)?;
     while let [kind, length, rest @ ..] = elements {
         let (value, rest) = rest.split_at_checked(usize::from(*length))?;
-        if let (0, [_, count @ 2..=255, number]) | (8, [_, _, count @ 2..=255, number]) = (kind, value) {
-            return Some((*number, *count));
+        if let (0, &[_, count @ 2..=255, number]) | (8, &[_, _, count @ 2..=255, number]) = (kind, value) {
+            let reference = match kind {
+                0 => value[0].into(),
+                _ => u16::from_be_bytes([value[0], value[1]]),
+            };
+            return Some(ChatSegment {
+                reference,
+                number,
+                count,
+            });
         }
         elements = rest;
     }

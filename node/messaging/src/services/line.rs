@@ -38,6 +38,7 @@ pub(super) static SERVICE: Service = Service {
         Field::new("channel_secret", FieldKind::WebhookSecret),
         Field::new("access_token", FieldKind::Secret),
         Field::new("bot_user_id", FieldKind::Text).advanced(),
+        Field::API_VERSION.or("v2"),
         Field::API_URL,
     ],
     capabilities: Capabilities {
@@ -89,6 +90,7 @@ struct Line {
     access_token: String,
     bot_user_id: Option<String>,
     api_url: String,
+    version: String,
     data_url: String,
     webhook_url: String,
 }
@@ -99,6 +101,7 @@ fn build(settings: &Settings, transport: Arc<dyn Transport>) -> Result<Box<dyn A
         channel_secret: settings.required("channel_secret")?,
         access_token: settings.required("access_token")?,
         bot_user_id: settings.get("bot_user_id").map(str::to_owned),
+        version: settings.api_version()?,
         api_url: settings.api_url("https://api.line.me")?,
         data_url: settings.api_url("https://api-data.line.me")?,
         webhook_url: settings.webhook_url.clone(),
@@ -107,7 +110,7 @@ fn build(settings: &Settings, transport: Arc<dyn Transport>) -> Result<Box<dyn A
 
 impl Line {
     fn request(&self, method: Method, path: &str) -> Request {
-        Request::new(method, format!("{}/v2/bot/{path}", self.api_url)).bearer(&self.access_token)
+        Request::new(method, format!("{}/{}/bot/{path}", self.api_url, self.version)).bearer(&self.access_token)
     }
 
     /// Makes a request that is safe to repeat. Returns `null` if LINE does not know the resource.
@@ -157,7 +160,12 @@ impl Adapter for Line {
             return transport::download_public(&*self.transport, "The file's host", &media.source, MEDIA_MAX_BYTES)
                 .await;
         }
-        let url = format!("{}/v2/bot/message/{}/content", self.data_url, segment(&media.source));
+        let url = format!(
+            "{}/{}/bot/message/{}/content",
+            self.data_url,
+            self.version,
+            segment(&media.source)
+        );
         let request = Request::get(url).bearer(&self.access_token);
         transport::download(&*self.transport, SERVICE.title, request, MEDIA_MAX_BYTES).await
     }

@@ -17,7 +17,7 @@ pub(super) static SERVICE: Service = Service {
         meta::VERIFY_TOKEN,
         Field::new("page_id", FieldKind::Text).optional(),
         meta::APP_ID,
-        meta::API_VERSION.or("v27.0"),
+        Field::API_VERSION.or("v27.0"),
         Field::API_URL,
     ],
     capabilities: Capabilities {

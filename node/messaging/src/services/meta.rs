@@ -22,8 +22,6 @@ pub(super) const ACCESS_TOKEN: Field = Field::new("access_token", FieldKind::Sec
 pub(super) const APP_SECRET: Field = Field::new("app_secret", FieldKind::WebhookSecret);
 pub(super) const VERIFY_TOKEN: Field = Field::new("verify_token", FieldKind::GeneratedSecret);
 pub(super) const APP_ID: Field = Field::new("app_id", FieldKind::Text).advanced();
-/// Each service adds its own default.
-pub(super) const API_VERSION: Field = Field::new("api_version", FieldKind::Text).advanced();
 
 pub(super) const FACEBOOK_API: &str = "https://graph.facebook.com";
 pub(super) const HOUR_MS: u64 = 3_600_000;
@@ -56,13 +54,16 @@ impl Graph {
         settings: &Settings,
         transport: Arc<dyn Transport>,
     ) -> Result<Self, SettingsError> {
-        let version = settings.required(API_VERSION.key)?;
+        let version = settings.required(Field::API_VERSION.key)?;
         let version = version.trim_start_matches('v');
         if !version
             .split_once('.')
             .is_some_and(|(major, minor)| is_digits(major) && is_digits(minor))
         {
-            return Err(SettingsError::new(API_VERSION.key, "it must have the form v26.0"));
+            return Err(SettingsError::new(
+                Field::API_VERSION.key,
+                "it must have the form v26.0",
+            ));
         }
         let access_token = settings.required(ACCESS_TOKEN.key)?;
         let app_secret = settings.required(APP_SECRET.key)?;

@@ -37,7 +37,7 @@ pub(super) static SERVICE: Service = Service {
         Field::new("country", FieldKind::Text).optional(),
         Field::new("messaging_service_sid", FieldKind::Text).advanced(),
         Field::new("signing_secret", FieldKind::WebhookSecret).advanced(),
-        Field::new("api_version", FieldKind::Text).or("2010-04-01").advanced(),
+        Field::API_VERSION.or("2010-04-01"),
         Field::API_URL,
     ],
     capabilities: Capabilities {
@@ -101,13 +101,10 @@ impl Twilio {
                 "start with `+` and the country calling code",
             ));
         }
-        let (api_url, version) = (
-            settings.api_url("https://api.twilio.com")?,
-            settings.required("api_version")?,
-        );
+        let (api_url, version) = (settings.api_url("https://api.twilio.com")?, settings.api_version()?);
         Ok(Box::new(Self {
             transport,
-            account_url: format!("{api_url}/{}/Accounts/{}", segment(&version), segment(&account_sid)),
+            account_url: format!("{api_url}/{version}/Accounts/{}", segment(&account_sid)),
             messaging_url: settings.api_url("https://messaging.twilio.com")?,
             authorization: format!(
                 "Basic {}",

@@ -45,7 +45,7 @@ pub(super) static SERVICE: Service = Service {
         meta::VERIFY_TOKEN,
         Field::new("list_button", FieldKind::Text).advanced().or("Options"),
         meta::APP_ID,
-        meta::API_VERSION.or("v26.0"),
+        Field::API_VERSION.or("v26.0"),
         Field::API_URL,
     ],
     capabilities: Capabilities {

@@ -38,6 +38,7 @@ pub(super) static SERVICE: Service = Service {
         Field::new("access_token", FieldKind::Secret),
         Field::new("access_token_secret", FieldKind::Secret),
         Field::new("user_id", FieldKind::Text).advanced(),
+        Field::API_VERSION.or("2"),
         Field::API_URL,
     ],
     capabilities: Capabilities {

@@ -68,7 +68,7 @@ pub struct SurveyDelay {
     /// `{{ name }}`, and its consent field, sending hours and rate limits apply.
     #[schema(min_length = 1, max_length = 64, example = "satisfaction survey")]
     pub campaign: String,
-    /// The public base URL for survey links. Defaults to the `api_advertise` setting of the cluster's first node.
+    /// The public base URL for survey links. Defaults to the node setting `auth.public_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200, pattern = "^https?://[^/ ]+$", example = "https://chat.example")]
     pub base_url: Option<String>,

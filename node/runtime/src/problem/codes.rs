@@ -82,7 +82,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("invalid_address", &[422], No, "The recipient's address is not valid for the channel."),
     ("invalid_configuration", &[422], No, "The node's configuration has errors and was not reloaded."),
     ("invalid_credentials", &[401], No, "The workspace, email address, password, code or passkey is incorrect."),
-    ("invalid_event", &[422], No, "An event in a channel provider's webhook request cannot be stored. The other events were stored."),
+    ("invalid_event", &[422], No, "None of the events in a channel provider's webhook request can be stored."),
     ("invalid_failpoint", &[422], No, "The failpoint actions cannot be parsed (test builds only)."),
     ("invalid_frame", &[], No, "The frame has missing, unknown or invalid fields."),
     ("invalid_rich_message", &[422], No, "A structured message has the wrong shape, an unsupported media type, or a link that is not HTTP or HTTPS."),

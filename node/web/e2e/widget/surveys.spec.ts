@@ -66,3 +66,17 @@ test("each customer receives a delayed survey exactly once across a failover", a
   const listed = await sue.get(`/v1/reports/conversations?report=satisfaction&metric=comments&from=${from}&to=${to}`);
   expect(listed).toMatchObject({ conversations: [{ comments: { why: "My key is ***" } }] });
 });
+
+test("an invitation that cannot be rendered leaves a note", async ({ workspace, mia, sue, open }) => {
+  await workspace.load(`
+    campaign = [{ name = "feedback", text = "How was {{ store }}?" }]
+    survey = [{ name = "after", delayed = { after = "1s", campaign = "feedback" } }]`);
+  await mia.goOnline();
+  const chat = await workspace.chat("ann", "Hello");
+  const page = await open(mia, chat.path);
+  await sue.patch("/v1/contacts/ann", { add_addresses: [{ channel: "sms", address: "+81900001" }] });
+  await expect.poll(() => sue.conversation(chat.id)).toMatchObject({ phase: "assigned" });
+  await chat.person.close(chat.id);
+  await expect(page.getByText(/The survey "after" was not sent: .*store/).first()).toBeVisible();
+  expect(workspace.sentMessages).toEqual([]);
+});

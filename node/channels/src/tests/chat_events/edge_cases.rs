@@ -2,7 +2,7 @@
 
 use protocol::access::Identity;
 use protocol::frames::Text;
-use protocol::messaging::NoticeKind;
+use protocol::messaging::{ChatSegment, NoticeKind};
 use routing::channels::{ChannelAddress, DeliveryState};
 use routing::command::Redaction;
 use routing::event::{Entry, EntryKind};
@@ -177,7 +177,7 @@ async fn an_echo_skips_a_conversation_that_ended_long_ago() {
 }
 
 #[tokio::test]
-async fn an_archive_outage_delays_only_deletions() {
+async fn an_archive_outage_delays_only_edits_and_deletions() {
     let shop = Shop::new().await;
     shop.happens("a", chat(ANA, &[ALIAS]), hello()).await;
     shop.archive_after(90).await;
@@ -193,10 +193,66 @@ async fn an_archive_outage_delays_only_deletions() {
         "a message needs no archive"
     );
 
-    let deletion = event("d", chat(ANA, &[]), ChatAction::Deletion { target: "a".to_owned() });
     let active = active_channel(state, OWN_TENANT, "shop").await.unwrap();
-    let result = store_event(state, OWN_TENANT, "shop", &active, Event::Chat(deletion)).await;
-    assert_eq!(result.unwrap_err().code, "archive_unavailable");
+    let edit = ChatAction::Edit {
+        target: "a".to_owned(),
+        message: ChatMessage::text("Hello again"),
+    };
+    for action in [edit, ChatAction::Deletion { target: "a".to_owned() }] {
+        let event = Event::Chat(event("d", chat(ANA, &[]), action));
+        let result = store_event(state, OWN_TENANT, "shop", &active, event).await;
+        assert_eq!(result.unwrap_err().code, "archive_unavailable");
+    }
+}
+
+#[tokio::test]
+async fn late_segments_are_joined_once() {
+    let shop = Shop::new().await;
+    // Reference 8 stays incomplete, `d` is redelivered, the carrier repeats `a` as `c`, and reference 7 is reused.
+    for (id, reference, number, text) in [
+        ("a", 7, 2, "is late"),
+        ("b", 8, 1, "Another "),
+        ("d", 7, 1, "My order "),
+        ("d", 7, 1, "My order "),
+        ("c", 7, 2, "is late"),
+        ("e", 7, 1, "It has arr"),
+        ("f", 7, 2, "ived"),
+    ] {
+        let segment = ChatSegment {
+            reference,
+            number,
+            count: 2,
+        };
+        let message = ChatMessage {
+            segment: Some(segment),
+            ..ChatMessage::text(segment.label() + text)
+        };
+        shop.happens(id, chat(ANA, &[]), ChatAction::Message { message }).await;
+    }
+    let messages = shop.entries("message").await;
+    let texts = messages.iter().map(|message| message["body"]["text"].as_str().unwrap());
+    let (segments, whole): (Vec<_>, Vec<_>) = texts.partition(|text| text.starts_with("[Part"));
+    assert_eq!(
+        (segments.len(), whole),
+        (
+            6,
+            vec![
+                "[Joined from 2 parts] My order is late",
+                "[Joined from 2 parts] It has arrived"
+            ]
+        )
+    );
+}
+
+#[tokio::test]
+async fn an_event_without_a_conversation_is_shown_on_the_account() {
+    let shop = Shop::new().await;
+    shop.happens("d", chat(ANA, &[]), ChatAction::Deletion { target: "a".to_owned() })
+        .await;
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/messaging-accounts/shop");
+    let account = shop.node.admin("GET", &path, None).await.ok();
+    assert_eq!(account["health"]["problems"][0]["code"], "unmatched_event");
+    assert!(shop.conversations().await.is_empty());
 }
 
 #[tokio::test]
@@ -272,4 +328,44 @@ async fn a_download_waits_long_while_storage_is_full() {
         .await;
     let delay = shop.download(&shop.entries("channel_event").await[0]).await;
     assert_eq!(delay, Some(Duration::from_secs(1_800)));
+}
+
+#[tokio::test]
+async fn a_long_text_is_stored_whole_and_deleted_whole() {
+    let (shop, text) = (Shop::new().await, "あ".repeat(25_000) + "END");
+    for _ in 0..2 {
+        let message = ChatMessage::text(text.as_str());
+        shop.happens("a", chat(ANA, &[]), ChatAction::Message { message }).await;
+    }
+    let messages = shop.entries("message").await;
+    let stored = String::from_iter(messages.iter().map(|message| message["body"]["text"].as_str().unwrap()));
+    assert!(stored == text, "{} of {} bytes", stored.len(), text.len());
+
+    shop.happens("d", chat(ANA, &[]), ChatAction::Deletion { target: "a".to_owned() })
+        .await;
+    assert!(!shop.transcript().await.contains('あ'));
+}
+
+#[tokio::test]
+async fn a_deletion_that_overtakes_its_message_is_applied() {
+    let shop = Shop::new().await;
+    shop.happens("a", chat(ANA, &[]), hello()).await;
+    shop.happens("d", chat(ANA, &[]), ChatAction::Deletion { target: "b".to_owned() })
+        .await;
+    for (id, text) in [("b", "Wrong chat"), ("c", "Sorry")] {
+        let mut late = event(
+            id,
+            chat(ANA, &[]),
+            ChatAction::Message {
+                message: ChatMessage::text(text),
+            },
+        );
+        late.at_ms = Some(now_ms() - 5_000);
+        shop.store(Event::Chat(late)).await;
+    }
+    let transcript = shop.transcript().await;
+    assert!(
+        transcript.contains("Sorry") && !transcript.contains("Wrong chat"),
+        "{transcript}"
+    );
 }

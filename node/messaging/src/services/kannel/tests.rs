@@ -89,6 +89,9 @@ fn labels_segments_that_arrive_separately() {
         message("text=a&udh=%0A%04%02%01%01%08%04%01%02%04%01").text,
         "[Part 1 of 4] a"
     );
+    let reference = |header: &str| message(&format!("text=a&udh={header}")).segment.unwrap().reference;
+    assert_eq!(reference("%05%00%03%F9%03%02"), 0xF9);
+    assert_eq!(reference("%06%08%04%01%02%04%01"), 0x0102);
     for header in ["", "%05%00%03%09%01%01", "%05%00%FF%09"] {
         assert_eq!(message(&format!("text=a&udh={header}")).text, "a");
     }

@@ -56,6 +56,19 @@ impl Adapter for Platform {
         })
     }
 
+    fn expiring_secret(&self) -> Option<&'static str> {
+        (self.product == Product::InstagramWithInstagramLogin).then_some(super::ACCESS_TOKEN.key)
+    }
+
+    async fn renew_secret(&self) -> Result<String, Failure> {
+        let request = Request::get(format!("{}/refresh_access_token", self.graph.api_url)).query(&[
+            ("grant_type", "ig_refresh_token"),
+            ("access_token", &self.graph.access_token),
+        ]);
+        let token = self.graph.call(request).await?["access_token"].text();
+        token.ok_or_else(|| Failure::retry("Instagram returned no access token"))
+    }
+
     async fn send(&self, message: &Outbound) -> Result<Option<String>, Failure> {
         let recipient = match message.to.strip_prefix(USER_REF_PREFIX) {
             Some(user_ref) => json!({ "user_ref": user_ref }),

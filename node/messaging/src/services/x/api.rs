@@ -18,6 +18,7 @@ const RATE_LIMITS: [&str; 3] = ["x-rate-limit", "x-user-limit-24hour", "x-app-li
 pub(super) struct Api {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) api_url: String,
+    version: String,
     token: Token,
 }
 
@@ -25,6 +26,7 @@ impl Api {
     pub(super) fn new(settings: &Settings, transport: Arc<dyn Transport>) -> Result<Self, SettingsError> {
         Ok(Self {
             transport,
+            version: settings.api_version()?,
             api_url: settings.api_url("https://api.x.com")?,
             token: Token::from_parts(
                 settings.required("api_key")?,
@@ -40,7 +42,7 @@ impl Api {
     }
 
     pub(super) fn url(&self, path: &str) -> String {
-        format!("{}/2/{path}", self.api_url)
+        format!("{}/{}/{path}", self.api_url, self.version)
     }
 
     pub(super) fn authorize(&self, request: Request) -> Request {

@@ -31,6 +31,7 @@ import {
   MenuItem,
   MenuTrigger,
   SkeletonRows,
+  useNow,
 } from "@/ui";
 import { accessTo } from "../access";
 import { RedactDialog } from "../dialogs/RedactDialog";
@@ -48,6 +49,8 @@ const EmailCard = lazyPage(
   "EmailCard",
 );
 
+/** How long a reply can wait for its channel before it is marked as delayed. */
+const SENDING_MAX_MS = 30_000;
 const RECEIPT_ICONS = { queued: Clock, sent: Check, delivered: CheckCheck, read: CheckCheck };
 
 /** A time of day, with the full date on hover. */
@@ -107,12 +110,16 @@ function Bubble({ tone, name, at, hasDate, anchor, startsGroup, isBot, icon, men
   );
 }
 
-function ReceiptMark({ receipt }: { receipt: Receipt }) {
+function SendingLabel({ since }: { since: number }) {
+  return t(useNow(10_000) - since > SENDING_MAX_MS ? "conversation.receipt.delayed" : "conversation.receipt.queued");
+}
+
+function ReceiptMark({ receipt, storedAt }: { receipt: Receipt; storedAt?: number }) {
   const Icon = RECEIPT_ICONS[receipt];
   return (
     <p className={styles.status} data-state={receipt}>
       <Icon size={13} />
-      {t(`conversation.receipt.${receipt}`)}
+      {receipt === "queued" && storedAt ? <SendingLabel since={storedAt} /> : t(`conversation.receipt.${receipt}`)}
     </p>
   );
 }
@@ -227,7 +234,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
     author.role === "system" || ("agent" in author && agents?.some(({ agent, bot }) => bot && agent === author.agent));
   const footer =
     failure === undefined ? (
-      receipt && <ReceiptMark receipt={receipt} />
+      receipt && <ReceiptMark receipt={receipt} storedAt={at_ms} />
     ) : (
       <Undelivered entry={row.entry} reason={describeFailure(failure)} />
     );

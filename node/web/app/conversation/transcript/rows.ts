@@ -79,14 +79,20 @@ const groupOf = ({ entry, details }: Row) =>
   ].join();
 const dayOf = (entry: TranscriptEntry) => new Date(entry.at_ms).toDateString();
 
+/** Services deliver events out of order. An event without a time counts as the latest. */
+function insertByTime(events: ChannelEvent[] = [], event: ChannelEvent): ChannelEvent[] {
+  const index = events.findLastIndex(({ at_ms }) => (at_ms ?? 0) <= (event.at_ms ?? Infinity)) + 1;
+  return [...events.slice(0, index), event, ...events.slice(index)];
+}
+
 /** Adds an event from a messaging service to the message that it belongs to. Returns that row, if there is one. */
 function foldChannelEvent(event: ChannelEvent, bySeq: Map<number, Row>): Row | undefined {
   const { type } = event.action;
   const row = bySeq.get((type === "message" ? event.of : event.target) ?? 0);
   if (!row || !authorOf(row.entry)) return undefined;
   if (type === "message") Object.assign(row, { details: event, quoted: bySeq.get(event.target ?? 0) });
-  else if (type === "edit") row.edits = [...(row.edits ?? []), event];
-  else if (type === "reaction") row.reactions = [...(row.reactions ?? []), event];
+  else if (type === "edit") row.edits = insertByTime(row.edits, event);
+  else if (type === "reaction") row.reactions = insertByTime(row.reactions, event);
   else if (type === "deletion") row.isDeleted = true;
   else return undefined;
   return row;

@@ -34,12 +34,16 @@ export function useDeliveryStatus({ source, name }: Sender) {
 export function DeliveryBadge(sender: Sender) {
   const status = useDeliveryStatus(sender).data;
   const state = status?.mailbox?.receiving || status?.mailbox?.sending ? "failing" : status?.state;
+  // A messaging account's own problem, such as an expired token, is not retried.
+  if (state === "failing" && status?.health && !status.next_attempt_ms)
+    return <Badge tone="danger">{t("resources.delivery.broken")}</Badge>;
   return state && <Badge tone={TONES[state]}>{t(`resources.delivery.${state}`)}</Badge>;
 }
 
 /** The backlog and the last error, with a button that retries what has failed. */
 export function DeliveryCard(sender: Sender) {
   const query = useDeliveryStatus(sender);
+  const isChannel = sender.source === "channels";
   const canRetry = useCan("settings:write");
   const retry = useMutation({
     async mutationFn() {
@@ -63,10 +67,11 @@ export function DeliveryCard(sender: Sender) {
             <Properties>
               <Property label={t("resources.delivery.pending")}>{formatNumber(status.in_flight)}</Property>
               {/* The lag counts all of the workspace's events, of which a channel sends only a few. */}
-              {(sender.source !== "channels" || status.state !== "running") && (
-                <Property label={t("resources.delivery.lag")}>{formatNumber(status.lag)}</Property>
+              {!isChannel && <Property label={t("resources.delivery.lag")}>{formatNumber(status.lag)}</Property>}
+              {/* A channel records refused messages in their conversations, so a zero here would mislead. */}
+              {(!isChannel || status.dead_lettered > 0) && (
+                <Property label={t("resources.delivery.failed")}>{formatNumber(status.dead_lettered)}</Property>
               )}
-              <Property label={t("resources.delivery.failed")}>{formatNumber(status.dead_lettered)}</Property>
               <Property label={t("resources.delivery.dropped")}>{formatNumber(status.dropped)}</Property>
               {status.next_attempt_ms && (
                 <Property label={t("resources.delivery.next")}>{formatDateTime(status.next_attempt_ms)}</Property>

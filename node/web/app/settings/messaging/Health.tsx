@@ -1,4 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { Link } from "@tanstack/react-router";
 import { CircleAlert, CircleCheck, Clock, Pause, TriangleAlert } from "lucide-react";
 import type { ReactNode } from "react";
 import { attempt } from "@/conversation/operations";
@@ -42,13 +43,18 @@ function Problem({ problem, action }: { problem: Schemas["ChannelProblem"]; acti
     >
       <p lang="en">{sentence(problem.detail)}</p>
       <p className={styles.reason}>{t("mailboxes.failure.since", { time: formatDateTime(problem.since_ms) })}</p>
+      {problem.conversation && (
+        <Link to="/conversations/$number" params={{ number: problem.conversation }}>
+          {t("messaging.problem.example")}
+        </Link>
+      )}
     </Banner>
   );
 }
 
 /** Everything that keeps an account's messages from reaching an agent or a customer. */
 export function Problems({ account: { name, channel, health, warnings, paused } }: { account: Account }) {
-  const { problems = [] } = health;
+  const problems = [...(health.problems ?? [])].sort((a, b) => Number(isFailure(b)) - Number(isFailure(a)));
   // The server dismisses all of them at once.
   const dismissible = problems.filter(({ code }) => code !== "misconfigured");
   const dismiss = useCanWrite("channel") && (

@@ -91,3 +91,9 @@ test("only numbers become a link to a map", () => {
   expect(mapUrl("35.68", "-139.7")).toContain("mlat=35.68&mlon=-139.7");
   expect(mapUrl("35&layers=x", "1")).toBeUndefined();
 });
+
+test("the latest edit wins in whichever order edits arrive", () => {
+  const edit = (at_ms: number) =>
+    event({ type: "edit", target: "m", message: { text: `v${at_ms}` } }, { target: 1, at_ms });
+  expect(versionsOf(only(message("v0"), edit(2), edit(1))).current.text).toBe("v2");
+});

@@ -57,7 +57,8 @@ function versionOf(row: Row, event?: ChannelEvent): Version {
   const { text = "", items = [] } = messageOf(event) ?? {};
   // Some services repeat a button's label as the text.
   const isRepeated = items.some((item) => item.type === "button" && item.label?.trim() === text.trim());
-  return { text: isRepeated ? "" : text, items, media: mediaOf(row, event) };
+  const shown = text && event?.abridged ? `${text} […]` : text;
+  return { text: isRepeated ? "" : shown, items, media: mediaOf(row, event) };
 }
 
 /** Returns the current content of a message, and its earlier versions from the oldest on. */

@@ -24,6 +24,7 @@ mod find_max;
 mod machine;
 mod messages;
 mod modes;
+mod plan;
 mod report;
 mod run;
 mod scenario;
@@ -69,6 +70,9 @@ enum Command {
     Mode(modes::Mode),
     /// Simulate the routing core in virtual time and compare it with exact results from queueing theory
     Sim(sim::SimArgs),
+    /// Measure forecasts, staffing plans and schedules against their baselines
+    #[command(subcommand)]
+    Plan(plan::PlanCommand),
 }
 
 fn main() -> ExitCode {
@@ -84,6 +88,7 @@ fn main() -> ExitCode {
         Command::Instructions(args) => messages::instructions::run(&args).map(code),
         Command::Mode(mode) => modes::run(&mode),
         Command::Sim(args) => sim::run(&args).map(code),
+        Command::Plan(command) => plan::run(&command).map(code),
     };
     match ended {
         Ok(code) => code,

@@ -89,6 +89,9 @@ pub(crate) struct AgentPlan {
     pub think: Distribution,
     /// The size of a message's text, in bytes.
     pub bytes: Distribution,
+    /// The sorted, disjoint periods in which the agents are available, since the start of the run. `None` means always.
+    /// Only the closed-loop benchmark sets this, and it does not combine it with random breaks.
+    pub duty_ms: Option<Vec<std::ops::Range<u64>>>,
     pub break_every: Option<Distribution>,
     pub break_length: Distribution,
     pub reconnect_every: Option<Distribution>,

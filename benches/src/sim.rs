@@ -3,7 +3,7 @@
 
 mod case;
 mod chain;
-pub(crate) mod exact;
+mod exact;
 mod measure;
 mod model;
 mod report;

@@ -105,11 +105,19 @@ RULES = [
     "the status `snoozed`",
     "spam must be resolved",
     "a conversation cannot be merged into itself",
+    "the answers do not fit the scorecard",
+    "each participant must be a different person",
     "this account cannot reach the customer at this address",
+    "invalid_csv",
+    "is not a valid date; use a date such as",
+    "`from` and `to` must span",
+    "no queue is named",
+    "no campaign is named",
+    "the adjustment from",
 ]
 
-# Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(resources|mailboxes|flows/try)"
+# Resources and planning settings have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
+RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|workforce/(settings|agents))"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 # Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The

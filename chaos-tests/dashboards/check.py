@@ -32,6 +32,8 @@ MAY_BE_EMPTY += ["kaiwa_analytics_export_lag_seconds", "kaiwa_analytics_exports_
 MAY_BE_EMPTY += ["kaiwa_automation_runs_total", "kaiwa_automation_triggers_total", "kaiwa_automation_errors_total", "kaiwa_external_events_total"]
 MAY_BE_EMPTY += ["kaiwa_webhook_lag_seconds", "kaiwa_stream_lag_seconds", "kaiwa_index_query_duration_seconds"]
 MAY_BE_EMPTY += ["kaiwa_raft_catch_up_sent_bytes_total", "kaiwa_raft_catch_up_resumptions_total", "kaiwa_raft_log_holds_abandoned_total"]
+# These appear only after the first planning job or quality review.
+MAY_BE_EMPTY += ["kaiwa_workforce_job_duration_seconds", "kaiwa_quality_samples_total", "kaiwa_quality_review_changes_total"]
 
 
 def main():

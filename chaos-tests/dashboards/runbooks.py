@@ -45,6 +45,7 @@ THRESHOLDS = {
     "lag_seconds > 3600": "lag_seconds > 3",
     "age_seconds > 10800": "age_seconds > 10",
     "export_lag_seconds > 10800": "export_lag_seconds > 15",
+    "job_age_seconds > 3600": "job_age_seconds > 3",
     "index_lag_seconds > 300": "index_lag_seconds > 10",
 }
 FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
@@ -804,6 +805,41 @@ def rule_fails(cluster):
     cluster.call("POST", f"/v1/conversations/{conversation}/close", token)
 
 
+def start_forecast(cluster):
+    """Imports two weeks of history and starts a forecast. Returns a function that reads the job."""
+    planner = cluster.token("supervisor", "hana")
+    rows = "".join(f"2026-01-{day:02} 09:00,sales,20\n" for day in range(5, 19))
+    status, imported = cluster.call("POST", "/v1/workforce/history/import", planner, {"csv": "start,queue,contacts\n" + rows})
+    assert status == 200, imported
+    status, job = cluster.call("POST", "/v1/workforce/forecasts", planner, {"start": "2026-01-19", "days": 7})
+    assert status == 200, job
+    return lambda: cluster.call("GET", f"/v1/workforce/jobs/{job['id']}", planner)[1]
+
+
+def planning_job_fails(cluster):
+    fail(cluster, "workforce::job", "panic")
+    job = start_forecast(cluster)
+    yield
+    assert job()["status"] == "failed", job()
+    fail(cluster, "workforce::job", "off")
+    again = start_forecast(cluster)
+    assert until(lambda: again()["status"] == "succeeded", 60) is not None, again()
+
+
+def planning_job_stuck(cluster):
+    def lead(node):
+        for shard in cluster.nodes[0].ask("GET", "/v1/admin/cluster/status")["shards"]:
+            cluster.nodes[0].ask("POST", f"/v1/admin/cluster/shards/{shard['shard']}/leader", {"node": node})
+
+    lead(3)
+    fail(cluster, "workforce::job", "pause", nodes=(3,))
+    job = start_forecast(cluster)
+    yield
+    lead(1)
+    assert until(lambda: job()["status"] == "succeeded", 60) is not None, job()
+    cluster.nodes[2].restart()
+
+
 def new_node_freezes(cluster):
     first = cluster.nodes[0]
     node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
@@ -893,6 +929,8 @@ WALKS = {
     "KaiwaBackupFailing": backup_fails,
     "KaiwaSlaAttainmentLow": slas_breached,
     "KaiwaAutomationFailing": rule_fails,
+    "KaiwaPlanningJobsFailing": planning_job_fails,
+    "KaiwaPlanningJobsDelayed": planning_job_stuck,
     "KaiwaCatchUpStalled": new_node_freezes,
     # Must run last. A node that replayed its log without the failpoint would accept the commands that the others rejected.
     "KaiwaCommandsUndecryptable": commands_undecryptable,

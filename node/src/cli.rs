@@ -21,6 +21,7 @@ mod export;
 mod feed;
 mod import;
 mod mcp;
+mod plan;
 mod policy;
 mod practice;
 mod reindex;
@@ -129,6 +130,9 @@ enum Command {
     /// Export past traffic and simulate it under other routing policies
     #[command(subcommand)]
     Replay(replay::ReplayCommand),
+    /// Forecast volume, compute staffing and generate schedules, from CSV files or on a cluster
+    #[command(subcommand)]
+    Plan(plan::PlanCommand),
     /// Report KPIs such as service level, wait time, handling time and occupancy
     Report(report::ReportArgs),
     /// Export a tenant's facts for analytics
@@ -291,6 +295,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Policy(command) => policy::run(command),
         Command::Tenant(command) => tenant::run(command),
         Command::Replay(command) => replay::run(command),
+        Command::Plan(command) => plan::run(&command),
         Command::User(command) => user::run(command),
         Command::Audit(command) => audit::run(command),
         Command::Campaign(args) => campaign::run(&args),

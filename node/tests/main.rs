@@ -20,6 +20,7 @@ mod messaging_delivery;
 mod other_formats;
 mod outbound;
 mod permissions;
+mod plan_commands;
 mod quickstart;
 mod real_nodes;
 mod redaction;

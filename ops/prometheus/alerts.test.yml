@@ -512,6 +512,37 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
       - { eval_time: 265m, alertname: KaiwaAnalyticsExportLagHigh }
 
+  - name: a failed planning job fires an alert, but unusable input does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_workforce_jobs_total{instance="a", kind="staffing", outcome="failed"}', values: '0x10 1x50' }
+      - { series: 'kaiwa_workforce_jobs_total{instance="a", kind="forecast", outcome="rejected"}', values: '0+1x60' }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: KaiwaPlanningJobsFailing }
+      - eval_time: 15m
+        alertname: KaiwaPlanningJobsFailing
+        exp_alerts:
+          - exp_labels: { instance: a, kind: staffing, severity: ticket }
+            exp_annotations:
+              summary: A staffing job failed on a
+              runbook: docs/operators/runbooks.md#kaiwaplanningjobsfailing
+      - { eval_time: 45m, alertname: KaiwaPlanningJobsFailing }
+
+  - name: a planning job that is pending for over an hour fires an alert, but one long job does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_workforce_oldest_job_age_seconds{instance="a"}', values: '0+60x30 0+60x70 0x10' }
+    alert_rule_test:
+      - { eval_time: 30m, alertname: KaiwaPlanningJobsDelayed }
+      - eval_time: 100m
+        alertname: KaiwaPlanningJobsDelayed
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: A planning job on a has been pending for over an hour
+              runbook: docs/operators/runbooks.md#kaiwaplanningjobsdelayed
+      - { eval_time: 105m, alertname: KaiwaPlanningJobsDelayed }
+
   - name: frequent SLA breaches fire an alert, but a small share or number does not
     interval: 1m
     input_series:

@@ -301,6 +301,21 @@ groups:
         annotations:
           summary: 'The Parquet export on {{ $labels.instance }} is behind'
           runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
+      - alert: KaiwaPlanningJobsFailing
+        expr: 'sum by (instance, kind) (increase(kaiwa_workforce_jobs_total{outcome="failed"}[30m])) > 0'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A {{ $labels.kind }} job failed on {{ $labels.instance }}'
+          runbook: docs/operators/runbooks.md#kaiwaplanningjobsfailing
+      # The threshold is twice the time limit of a job.
+      - alert: KaiwaPlanningJobsDelayed
+        expr: 'kaiwa_workforce_oldest_job_age_seconds > 3600'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A planning job on {{ $labels.instance }} has been pending for over an hour'
+          runbook: docs/operators/runbooks.md#kaiwaplanningjobsdelayed
       # The threshold of 26 hours suits daily backups. Lower it if you take them more often.
       - alert: KaiwaBackupFailing
         expr: >-

@@ -41,7 +41,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
 /// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 11;
+pub const FORMAT: u16 = 12;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -1094,6 +1094,10 @@ pub enum Command {
         /// Why it cannot be downloaded, at most [`crate::limits::REMARK_MAX_BYTES`] bytes.
         reason: String,
     },
+
+    // ---- records
+    /// Stores and deletes records of features atomically.
+    WriteRecords(Box<crate::records::RecordWrite>),
 }
 
 impl Command {

@@ -65,18 +65,18 @@ pub enum ContactUpdate {
     Feedback(Box<Feedback>),
 }
 
-/// A survey response or an order that is attributed to a conversation.
+/// A survey response, an order or a quality score that is attributed to a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feedback {
     /// The conversation that the feedback refers to.
     pub conversation: ConversationId,
     /// The conversation's last assignee, if it had one.
     pub agent: Option<AgentId>,
-    /// The content of the feedback, either a survey response or an order.
+    /// The content of the feedback.
     pub kind: FeedbackKind,
 }
 
-/// The content of feedback on a conversation: a survey response or a resulting order.
+/// The content of feedback on a conversation: a survey response, a resulting order or a quality score.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeedbackKind {
@@ -100,6 +100,24 @@ pub enum FeedbackKind {
         /// The ISO 4217 currency code, such as `USD`.
         currency: String,
     },
+    /// The result of the conversation's quality review, or `None` if the review was deleted. It replaces any earlier
+    /// result, and is hidden from customers.
+    Review(Option<ReviewResult>),
+}
+
+/// What reports know about a quality review. Its answers and comments are stored separately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReviewResult {
+    /// The agent whose work was reviewed.
+    pub agent: AgentId,
+    /// The score, from 0 to 1,000.
+    pub permille: u16,
+    /// Whether the score reaches the scorecard's passing score.
+    pub passed: bool,
+    /// Whether a critical question got its lowest answer.
+    pub critical_failure: bool,
+    /// Whether the agent has disputed the review, even if the dispute is resolved.
+    pub disputed: bool,
 }
 
 impl FeedbackKind {
@@ -108,11 +126,11 @@ impl FeedbackKind {
         matches!(self, Self::Survey { survey: Some(survey), .. } if survey == name)
     }
 
-    /// Returns the order ID, or `None` for a survey response.
+    /// Returns the order ID, or `None` for other feedback.
     pub fn order(&self) -> Option<&str> {
         match self {
             Self::Order { id, .. } => Some(id),
-            Self::Survey { .. } => None,
+            Self::Survey { .. } | Self::Review(_) => None,
         }
     }
 }

@@ -404,6 +404,8 @@ pub enum Event {
         /// Whether the target was met.
         is_met: bool,
     },
+    /// The tenant's records changed.
+    Records(crate::records::RecordEvent),
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.

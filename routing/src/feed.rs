@@ -99,6 +99,11 @@ pub enum FeedItem {
     },
     /// Another system posted an event. A reader gets `None` if its contact or conversation has since been erased.
     External(Option<std::sync::Arc<crate::automation::ExternalEvent>>),
+    /// A conversation's quality review was submitted, changed or deleted.
+    Review {
+        /// The reviewed conversation.
+        conversation: ConversationId,
+    },
 }
 
 impl FeedItem {
@@ -112,6 +117,7 @@ impl FeedItem {
             | Self::Updated { conversation, .. }
             | Self::Survey { conversation }
             | Self::Imported { conversation }
+            | Self::Review { conversation }
             | Self::Order { conversation } => Some(*conversation),
             Self::Presence { .. }
             | Self::Resource { .. }
@@ -167,6 +173,7 @@ impl FeedItem {
                     match feedback.kind {
                         FeedbackKind::Survey { .. } => Self::Survey { conversation },
                         FeedbackKind::Order { .. } => Self::Order { conversation },
+                        FeedbackKind::Review(_) => Self::Review { conversation },
                     }
                 }
                 _ => Self::Customer {

@@ -127,6 +127,12 @@ impl KeyPath {
         Self::of(number.0 >> 1 | 1 << 127, Self::CUSTOMER_BITS)
     }
 
+    /// Returns the position of the key that encrypts the records that belong to no conversation. It is the leaf of a
+    /// customer whose keyed hash starts with 55 zero bits, so in practice no erasure reaches it.
+    pub fn records() -> Self {
+        Self::customer(CustomerNumber(0))
+    }
+
     /// Returns the subtrees of the key tree to erase for a retention cutoff. Together they hold the keys of all
     /// conversations under `rule` that started before `before_ms`.
     fn before(rule: RuleNumber, before_ms: Millis) -> impl Iterator<Item = Self> {

@@ -90,6 +90,7 @@ pub mod quarantine;
 pub mod queue_manager;
 pub mod quotas;
 pub mod random;
+pub mod records;
 pub mod rejection;
 pub mod repeats;
 pub mod report;

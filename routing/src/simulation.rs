@@ -29,6 +29,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 pub use outcome::{Counts, End, Outcome, Sink};
 pub use workload::{Arrival, Input, InputKind, Patience, Reply, Service, Step, StepAction, shift};
 
+use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope};
 use crate::event::{AgentItemKind, CloseOutcome, ClosedConversation, Event, Receipt, TenantEvent, UnassignReason};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
@@ -283,6 +284,7 @@ impl World {
     fn arrive<S: Sink>(&mut self, mut arrival: Arrival, sink: &mut S) {
         self.counts.arrivals += 1;
         let id = arrival.conversation;
+        let message = arrival.channel.is_asynchronous().then(|| inbound_message(&arrival));
         // Move the fields that only the state needs, so that the visit does not store a copy.
         let command = Command::StartConversation {
             conversation: id,
@@ -296,7 +298,12 @@ impl World {
             callback: arrival.callback.take(),
         };
         self.visits.insert(id, Visit::new(arrival, self.now_ms, self.happened));
-        if let Err(rejection) = self.apply(command, sink) {
+        let result = match (self.apply(command, sink), message) {
+            // Email and messaging wait in a closed or full queue, but only if they come from a channel account.
+            (Err(Rejection::QueueClosed { .. } | Rejection::QueueFull(_)), Some(message)) => self.apply(message, sink),
+            (result, _) => result,
+        };
+        if let Err(rejection) = result {
             let code = rejection.code();
             *self.counts.rejected_actions.entry(code).or_default() += 1;
             if let Some(visit) = self.visits.remove(&id) {
@@ -467,6 +474,32 @@ impl World {
             }
             _ => {}
         }
+    }
+}
+
+/// Returns an arrival as the first message of a new customer to a channel account.
+fn inbound_message(arrival: &Arrival) -> Command {
+    let sender = arrival.conversation.to_string();
+    Command::ReceiveMessage {
+        from: ChannelAddress {
+            account: "simulation".into(),
+            address: sender.as_str().into(),
+        },
+        claim: None,
+        provider: arrival.conversation.0 as u64,
+        thread: None,
+        continues_recent: false,
+        is_opt_out: false,
+        conversation: arrival.conversation,
+        channel: arrival.channel.clone(),
+        customer: CustomerId(sender),
+        attributes: arrival.attributes.clone(),
+        classification: arrival.classification.clone(),
+        body: arrival.message.clone().unwrap_or_else(|| Body {
+            media_type: "text/plain".to_owned(),
+            text: "hello".to_owned(),
+        }),
+        chat: None,
     }
 }
 

@@ -661,6 +661,7 @@ fn decide(
         Command::ReleaseHold { target, by } => holds::release(d, target, by),
         Command::UpdateArchive { add, remove, rekeyed } => platform::archive::update(d, add, remove, rekeyed),
         Command::Import(batch) => platform::import::import(d, batch),
+        Command::WriteRecords(write) => platform::records::write(d, write),
         Command::CountRepeats(batch) => report::count_repeats(d, batch),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {

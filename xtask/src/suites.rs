@@ -48,6 +48,8 @@ pub(crate) enum Suite {
     KnownBugs,
     /// Run the Raft, transport and routing simulations and the property tests, and compare results with queueing theory
     Simulation,
+    /// Compare staffing with queueing theory, and run a planned week on a real cluster
+    Workforce,
     /// Type-check, lint and unit-test the web application, with API types from a running node
     Web,
     /// Test the web application and the widget in Chromium, and the basics in Firefox
@@ -100,6 +102,7 @@ impl Suite {
             Self::Failover => suites.failover(),
             Self::KnownBugs => suites.known_bugs(),
             Self::Simulation => suites.simulation(),
+            Self::Workforce => suites.workforce(),
             Self::Web => suites.web(),
             Self::Browser => suites.browser(),
             Self::Channels => suites.channels(),
@@ -304,6 +307,17 @@ impl Suites<'_> {
                 "--package kaiwa-bench --bin kaiwa-bench",
                 "--ignored sim::",
             ),
+        ]
+    }
+
+    fn workforce(&self) -> Vec<Check> {
+        let closed_loop = Step::program(self.workspace.target("debug/kaiwa-bench")).args(["plan", "closed-loop"]);
+        vec![
+            optimized_test("planning", "--package kaiwa-planning --lib", "--ignored"),
+            self.counterpart("planning_jobs"),
+            Check::new("closed-loop", [closed_loop])
+                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
+                .load(Load::Exclusive),
         ]
     }
 

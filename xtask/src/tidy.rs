@@ -29,6 +29,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("messaging", "protocol text"),
     ("client", "protocol routing"),
     ("replay", "policy routing"),
+    ("planning", "policy routing"),
     ("runtime", "cluster policy protocol routing"),
     ("archive", "routing runtime"),
     ("search", "routing runtime"),
@@ -46,11 +47,13 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("automation", "engine text webhooks"),
     ("voice", "engine files text"),
     ("channels", "engine files mail messaging text webhooks"),
+    ("quality", "engine"),
+    ("workforce", "engine planning"),
     ("reports", "channels engine"),
     ("engagement", "channels engine files mail text webhooks"),
     (
         "server",
-        "analytics api archive automation channels engagement engine files gateway identity reports streams voice web webhooks",
+        "analytics api archive automation channels engagement engine files gateway identity quality reports streams voice web webhooks workforce",
     ),
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),
@@ -58,9 +61,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (
         "kaiwa",
-        "analytics api archive bridge demo engine gateway replay server",
+        "analytics api archive bridge demo engine gateway planning replay server",
     ),
-    ("bench", "client cluster local-cluster policy protocol routing"),
+    (
+        "bench",
+        "client cluster local-cluster planning policy protocol replay routing",
+    ),
     ("chaos-tests", "client cluster local-cluster protocol routing"),
     ("fuzz", "engine mail"),
     ("xtask", ""),
@@ -69,7 +75,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
 
 /// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
 /// depend on them.
-const FEATURES: &str = "analytics automation channels engagement files identity reports streams voice webhooks";
+const FEATURES: &str =
+    "analytics automation channels engagement files identity quality reports streams voice webhooks workforce";
 
 /// The crates that any crate's tests may depend on.
 const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";

@@ -7,10 +7,10 @@
 //! steady state at each instant. It is accurate when service times are short compared with changes in the rate, and
 //! overstates the fluctuations otherwise.
 
+use planning::erlang::{LongRun, Station};
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::{ArrivalPattern, Scenario};
-use crate::sim::exact::Station;
 
 /// The number of time steps in a prediction. The model is evaluated at each step of the measurement period, because the
 /// arrival rate can vary over time.
@@ -196,7 +196,7 @@ pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
         let laws = ModelDistributions { scenario, pool, scale };
         let (places, service_s, patience_s) = (laws.places(), laws.service_s(), laws.patience_s());
         let alike = scenario.tenants[pool.tenant].count as f64;
-        let mut last: Option<(f64, crate::sim::exact::LongRun, f64)> = None;
+        let mut last: Option<(f64, LongRun, f64)> = None;
         for (n, moment) in over_time.iter_mut().enumerate() {
             let at_s = from_s + length_s * n as f64 / f64::from(MOMENTS);
             let lambda = laws.rate(at_s);

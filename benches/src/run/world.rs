@@ -61,6 +61,7 @@ pub(super) enum Task {
     /// index in the scenario.
     Talk(usize),
     Break(usize),
+    OffDuty(usize),
     Back(usize),
     ReconnectAgent(usize),
     ReconnectCustomer(u32),
@@ -569,6 +570,7 @@ impl World {
             Task::WrapUpOver(number, agent, epoch) => self.wrap_up_over(number, agent, epoch, at_us),
             Task::Talk(class) => self.talk(class, at_us),
             Task::Break(agent) => self.take_break(agent, at_us),
+            Task::OffDuty(agent) => self.go_away(agent, at_us),
             Task::Back(agent) => self.come_back(agent, at_us),
             Task::ReconnectAgent(agent) => self.reconnect_agent(agent, at_us),
             Task::ReconnectCustomer(number) => self.reconnect_customer(number, at_us),

@@ -331,6 +331,7 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, errors: &mut InputEr
         messages: drawn(&mut reader, "messages", Unit::Number, 0.0, errors),
         think: drawn(&mut reader, "think", Unit::Time, 10_000.0, errors),
         bytes: bytes(&mut reader, errors),
+        duty_ms: None,
         break_every: distribution::read(&mut reader, "break_every", Unit::Time, errors),
         break_length: drawn(&mut reader, "break_length", Unit::Time, 60_000.0, errors),
         reconnect_every: distribution::read(&mut reader, "reconnect_every", Unit::Time, errors),

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use planning::erlang::{Station, priority_waits};
 use routing::event::Event;
 use routing::ids::Millis;
 use routing::settings::{CrossQueue, CrossQueueTerms};
@@ -10,7 +11,7 @@ use routing::simulation::{Counts, Outcome, Sink};
 use routing::state::Tenant;
 
 use super::chain;
-use super::exact::{self, Station};
+use super::exact;
 use super::measure::{Measure, Quantity, Size};
 use super::model::{Class, Group, Model, Rate, START, TICKS};
 use super::statistics::{Batches, Estimate};
@@ -164,7 +165,7 @@ pub(super) fn priorities(lambdas: &[f64], rates: Rates) -> Result<Case> {
         "--lambda requires 1 to 10 rates, one per priority level"
     );
     let station = rates.station(lambdas.iter().sum())?;
-    let (long_run, waits) = (station.long_run(), exact::priority_waits(&station, lambdas));
+    let (long_run, waits) = (station.long_run(), priority_waits(&station, lambdas));
     let mut wanted = vec![
         (Quantity::WaitProbability(None), long_run.wait_probability),
         (Quantity::Queue(None), long_run.queue),

@@ -110,9 +110,10 @@ pub enum ExportedFeedback {
     },
 }
 
-impl From<FeedbackKind> for ExportedFeedback {
-    fn from(feedback: FeedbackKind) -> Self {
-        match feedback {
+impl ExportedFeedback {
+    /// Returns `None` for a quality review, which assesses an employee and must not reach the customer.
+    fn of(feedback: FeedbackKind) -> Option<Self> {
+        Some(match feedback {
             FeedbackKind::Survey {
                 survey,
                 rating,
@@ -133,7 +134,8 @@ impl From<FeedbackKind> for ExportedFeedback {
                 thousandths,
                 currency,
             },
-        }
+            FeedbackKind::Review(_) => return None,
+        })
     }
 }
 
@@ -283,6 +285,6 @@ async fn export_conversation(
         conversation: state.render_conversation(identity, view),
         entries,
         files,
-        feedback: feedback.into_iter().map(Into::into).collect(),
+        feedback: feedback.into_iter().filter_map(ExportedFeedback::of).collect(),
     })
 }

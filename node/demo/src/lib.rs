@@ -66,6 +66,7 @@ mod tickets;
 mod token_issuer;
 mod tracker;
 mod watch;
+mod workforce;
 
 use fixture::Fixture;
 use tracker::Totals;
@@ -272,6 +273,8 @@ impl RunningDemo {
                     .run_until_cancelled_owned(tickets::arrive(Arc::clone(&fixture))),
             );
         }
+        let planning = workforce::seed(Arc::clone(&fixture));
+        tokio::spawn(fixture.draining.clone().run_until_cancelled_owned(planning));
         let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
         let audits = Arc::clone(&auditor);
         let auditing = tokio::spawn(async move { audits.run().await });

@@ -110,6 +110,9 @@ impl Feed {
                 conversation.to_string(),
                 EventPayload::ConversationImported { conversation },
             ),
+            FeedItem::Review { conversation } => {
+                (conversation.to_string(), EventPayload::ReviewChanged { conversation })
+            }
             FeedItem::Entry { conversation, .. } => (conversation.to_string(), EventPayload::Entry(entry)),
             FeedItem::Redacted { conversation, .. } => (conversation.to_string(), EventPayload::EntryRedacted(entry)),
             FeedItem::Presence { agent, presence } => {
@@ -246,6 +249,7 @@ fn feedback(record: ContactUpdateRecord) -> Option<EventPayload> {
             nps,
             comments,
         })),
+        FeedbackKind::Review(_) => return None,
         FeedbackKind::Order {
             id,
             thousandths,

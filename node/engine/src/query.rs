@@ -35,6 +35,7 @@ mod measures;
 mod page;
 mod pool;
 mod privacy;
+mod records;
 mod repeats;
 mod replica;
 mod reports;
@@ -83,6 +84,7 @@ pub use crate::query::measures::*;
 pub use crate::query::page::*;
 pub use crate::query::pool::*;
 pub use crate::query::privacy::*;
+pub use crate::query::records::*;
 pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
@@ -324,6 +326,8 @@ queries! {
         ExternalEvents: Scan -> ExternalEventPage,
         FindChat: Plain -> Option<routing::chat::ChatSummary>,
         LastChatMessage: Plain -> Option<routing::chat::LastMessage>,
+        RecordHeads: Plain -> (u64, Vec<(String, routing::records::RecordHead)>),
+        RecordParts: Plain -> Vec<Option<Blob>>,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -314,6 +314,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Restore { .. }
         | Command::SkipRestore { .. }
         | Command::ChangeChannel(_)
+        | Command::WriteRecords(_)
         | Command::CountRepeats(_)
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. }
@@ -414,7 +415,7 @@ fn contact_text(update: &mut ContactUpdate) -> Vec<UserText<'_>> {
                     .map(|text| UserText::Text(text, SURVEY_COMMENT_MAX_BYTES))
                     .collect()
             }
-            FeedbackKind::Order { .. } => Vec::new(),
+            FeedbackKind::Order { .. } | FeedbackKind::Review(_) => Vec::new(),
         },
         ContactUpdate::Address { .. } | ContactUpdate::Merge { .. } => Vec::new(),
     }

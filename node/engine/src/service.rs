@@ -17,6 +17,7 @@ pub mod members;
 pub mod privacy;
 pub mod reads;
 pub mod receipt;
+pub mod records;
 pub mod redact_errors;
 pub mod request_key;
 pub mod resource_checks;
@@ -241,6 +242,11 @@ impl AppState {
             self.backend.refresh_metadata().await?;
         }
         Ok(Some(self.backend.unsealer().resource(tenant, &body)?))
+    }
+
+    /// Returns the store of a tenant's records.
+    pub fn records(&self, tenant: TenantId) -> records::RecordStore {
+        records::RecordStore::new(self.backend.clone(), tenant)
     }
 
     /// Returns the quotas that are in effect for a tenant.

@@ -38,6 +38,8 @@ mod redaction_rule;
 mod report_schedule;
 mod retention_rule;
 mod role;
+mod sampling_rule;
+mod scorecard;
 mod secret;
 mod stream;
 mod survey;
@@ -75,6 +77,8 @@ pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;
+pub use sampling_rule::SamplingRule;
+pub use scorecard::{RatingScale, Scorecard, ScorecardQuestion};
 pub use secret::Secret;
 pub use stream::{Stream, StreamAuthentication, StreamBroker};
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
@@ -86,7 +90,7 @@ pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 30] = [
+pub const KINDS: [Kind; 32] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -117,6 +121,8 @@ pub const KINDS: [Kind; 30] = [
     Kind::of::<Macro>(),
     Kind::of::<Costs>(),
     Kind::of::<ReportSchedule>(),
+    Kind::of::<Scorecard>(),
+    Kind::of::<SamplingRule>(),
 ];
 
 /// The body of a named configuration resource, such as a webhook or a canned response.
@@ -225,7 +231,7 @@ impl Kind {
         match self.write_permission {
             Permission::SettingsWrite => Requirement::any_of(&[Permission::SettingsRead]),
             Permission::MembersWrite => Requirement::any_of(&[Permission::MembersRead]),
-            write @ (Permission::ContentWrite | Permission::DataErase) => {
+            write @ (Permission::ContentWrite | Permission::DataErase | Permission::QualityManage) => {
                 Requirement::any_of(&[Permission::SettingsRead, write])
             }
             write => Requirement::any_of(&[write]),

@@ -9,9 +9,11 @@ use crate::model::{ReportColumn, ReportUnit};
 
 pub(crate) fn default_dimension(report: ReportKind) -> ReportDimension {
     match report {
-        ReportKind::Agents | ReportKind::Workload | ReportKind::Satisfaction | ReportKind::Bots => {
-            ReportDimension::Agent
-        }
+        ReportKind::Agents
+        | ReportKind::Workload
+        | ReportKind::Satisfaction
+        | ReportKind::Quality
+        | ReportKind::Bots => ReportDimension::Agent,
         ReportKind::Teams => ReportDimension::Team,
         ReportKind::Overview | ReportKind::Queues => ReportDimension::Queue,
         ReportKind::Channels | ReportKind::Business => ReportDimension::Channel,
@@ -39,6 +41,7 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
         ReportKind::Agents | ReportKind::Teams => [
             &[Resolved, FirstResponseTime, HandleTime, Csat],
             &[
+                QualityScore,
                 Answered,
                 MedianFirstResponseTime,
                 ResolutionTime,
@@ -64,6 +67,7 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 ResolutionRate,
                 FirstContactResolution,
                 Csat,
+                QualityScore,
             ],
         ],
         ReportKind::Sla => [
@@ -80,6 +84,10 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
         ReportKind::Satisfaction => [
             &[Csat, Ratings, Nps, NpsAnswers],
             &[Promoters, Detractors, Comments, PositiveComments, NegativeComments],
+        ],
+        ReportKind::Quality => [
+            &[QualityScore, Csat, QualityPassRate, Reviewed],
+            &[CriticalFailures, DisputedReviews],
         ],
         ReportKind::Bots => [
             &[BotConversations, BotResolutionRate, BotHandoffs, BotCsat],
@@ -115,7 +123,9 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
     let unit = match metric {
         Created | Answered | Unresolved | Abandoned | Resolved | Transferred | SlaMet | SlaBreached | Ratings
         | NpsAnswers | Promoters | Detractors | Comments | PositiveComments | NegativeComments | BotConversations
-        | BotResolved | BotHandoffs | RecoveredCarts | LostCarts => ReportUnit::Count,
+        | BotResolved | BotHandoffs | RecoveredCarts | LostCarts | Reviewed | CriticalFailures | DisputedReviews => {
+            ReportUnit::Count
+        }
         AverageWait
         | WaitP90
         | LongestWait
@@ -134,7 +144,9 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | BotResolutionRate
         | BotCsat
         | ConversionRate
-        | ReturnOnInvestment => ReportUnit::Percent,
+        | ReturnOnInvestment
+        | QualityScore
+        | QualityPassRate => ReportUnit::Percent,
         Revenue | Cost | CostPerContact => ReportUnit::Money,
         Nps => ReportUnit::Score,
         Orders | LostCartValue => ReportUnit::Number,
@@ -160,7 +172,9 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | Orders
         | Revenue
         | RecoveredCarts
-        | ReturnOnInvestment => Some(true),
+        | ReturnOnInvestment
+        | QualityScore
+        | QualityPassRate => Some(true),
         Unresolved
         | Abandoned
         | AverageWait
@@ -178,8 +192,10 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | LostCarts
         | LostCartValue
         | Cost
-        | CostPerContact => Some(false),
-        Created | Answered | Ratings | NpsAnswers | Comments | BotConversations => None,
+        | CostPerContact
+        | CriticalFailures
+        | DisputedReviews => Some(false),
+        Created | Answered | Ratings | NpsAnswers | Comments | BotConversations | Reviewed => None,
     };
     let name = api_name(metric);
     let title = label(language, &format!("metric.{name}"));

@@ -14,6 +14,7 @@ pub mod process;
 pub mod table;
 #[cfg(test)]
 mod tests;
+pub mod workforce;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -397,6 +398,16 @@ pub fn import_line(status: &'static str) {
 /// Counts the messages and notes of an imported conversation.
 pub fn messages_imported(messages: u64) {
     counter!("kaiwa_import_messages_total").increment(messages);
+}
+
+/// Counts conversations that a sampling rule selected for a quality review.
+pub fn quality_samples(outcome: &'static str, count: usize) {
+    counter!("kaiwa_quality_samples_total", "outcome" => outcome).increment(count as u64);
+}
+
+/// Counts a change to a quality review.
+pub fn quality_review_changed(status: &'static str) {
+    counter!("kaiwa_quality_review_changes_total", "status" => status).increment(1);
 }
 
 /// Counts repeat contacts that this node added to the reports.

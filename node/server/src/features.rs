@@ -11,11 +11,13 @@ use engine::Feature;
 use files::FilesFeature;
 use identity::IdentityFeature;
 use identity::accounts::AccountsFeature;
+use quality::QualityFeature;
 use reports::ReportsFeature;
 use runtime::config::NodeConfig;
 use streams::StreamsFeature;
 use voice::VoiceFeature;
 use webhooks::WebhooksFeature;
+use workforce::WorkforceFeature;
 
 /// Returns every feature except the core API, which needs the running engine.
 pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
@@ -30,6 +32,8 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(AccountsFeature::new(&config.mail)?),
         Arc::new(EngagementFeature),
         Arc::new(ReportsFeature),
+        Arc::new(QualityFeature),
+        Arc::new(WorkforceFeature),
         Arc::new(AnalyticsFeature::new(&config.analytics).context("analytics.url")?),
     ])
 }

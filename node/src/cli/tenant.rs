@@ -70,7 +70,7 @@ pub(super) enum TenantCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Write all of a tenant's data except secrets and file contents to a file, as newline-delimited JSON
+    /// Write a tenant's data to a file as newline-delimited JSON, except secrets, file contents, workforce data and reviews
     Dump {
         /// Tenant name or ID (`ten_…`)
         #[arg(value_name = "TENANT")]

@@ -161,6 +161,7 @@ fn add_row_keys(all: &mut Description) {
             tables::CONTACT_VISIBILITY,
             tables::conversation_key(TENANT, conversation),
         ),
+        (tables::RECORD_PARTS, tables::record_part_key(TENANT, 3, 4)),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);

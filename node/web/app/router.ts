@@ -4,6 +4,7 @@ import { getSession } from "@/data";
 import { withCatalogs } from "@/i18n";
 import { inboxRoutes } from "@/inbox/routes";
 import { liveRoutes } from "@/live/routes";
+import { qualityRoute } from "@/quality/routes";
 import { reportsRoute } from "@/reports/routes";
 import { searchRoutes } from "@/search/routes";
 import { settingsRoutes } from "@/settings/routes";
@@ -12,6 +13,7 @@ import { lazyPage } from "@/shell/lazyPage";
 import { appRoute, rootRoute } from "@/shell/routes";
 import { ErrorPage, LoadingPage, NotFoundPage } from "@/shell/StatusPages";
 import { systemRoute } from "@/system/routes";
+import { workforceRoute } from "@/workforce/routes";
 
 const homeRoute = createRoute({
   getParentRoute: () => appRoute,
@@ -53,6 +55,8 @@ export const router = createRouter({
       ...contactRoutes,
       ...liveRoutes,
       reportsRoute,
+      workforceRoute,
+      qualityRoute,
       ...settingsRoutes,
       accountRoute,
       notFoundRoute,

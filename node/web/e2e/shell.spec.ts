@@ -53,7 +53,7 @@ test("navigation follows permissions, and works by keyboard and on a phone", asy
   const page = await open(mia, "/account/nothing");
   const rail = page.getByRole("navigation", { name: "Main" });
   await expect(page).toHaveTitle("Page not found · kaiwa");
-  await expect(rail.getByRole("link")).toHaveText(["Inbox", "Contacts", "Search"]);
+  await expect(rail.getByRole("link")).toHaveText(["Inbox", "Contacts", "Search", "Workforce", "Quality"]);
   await page.keyboard.press("Tab");
   await page.keyboard.press("Enter");
   await expect(page.getByRole("main")).toBeFocused();
@@ -104,7 +104,8 @@ test.describe("when the node that served the page is down", () => {
     const finished: string[] = [];
     page.on("requestfinished", (request) => finished.push(new URL(request.url()).pathname));
     await open(mia, "/inbox/mine", { page });
-    const chunks = String(await page.locator("meta[name=kaiwa-chunks]").getAttribute("content")).split(" ");
+    const list = String(await page.locator("meta[name=kaiwa-chunks]").getAttribute("content"));
+    const chunks = (await (await fetch(new URL(list, page.url()))).text()).split(" ");
     await expect.poll(() => chunks.filter((path) => !finished.includes(path)), { timeout: 60_000 }).toEqual([]);
     await cluster.node(1).kill();
     await page.keyboard.type("ga");

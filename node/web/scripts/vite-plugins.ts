@@ -9,16 +9,22 @@ export function omitUnusedLocales(): Plugin {
   return { name: "omit-unused-locales", load: { filter: { id }, handler: () => "export default undefined" } };
 }
 
-/** Lists the scripts and style sheets in the page, for `shell/prefetch.ts`. */
+/** Lists the scripts and style sheets in a file that the page names, for `shell/prefetch.ts`. */
 export function listChunks(): Plugin {
   return {
     name: "list-chunks",
     apply: "build",
-    transformIndexHtml(_html, { bundle = {} }) {
-      const paths = Object.keys(bundle)
-        .filter((name) => /\.(js|css)$/.test(name))
-        .map((name) => `/${name}`);
-      return [{ tag: "meta", attrs: { name: "kaiwa-chunks", content: paths.join(" ") }, injectTo: "head" }];
+    generateBundle: {
+      // Vite first removes the scripts that only import a style sheet, and emits the page.
+      order: "post",
+      handler(_options, bundle) {
+        const names = Object.keys(bundle).filter((name) => /\.(js|css)$/.test(name));
+        const source = names.map((name) => `/${name}`).join(" ");
+        const list = this.getFileName(this.emitFile({ type: "asset", name: "chunks.txt", source }));
+        const page = bundle["index.html"];
+        if (page?.type !== "asset") return this.error("the bundle has no index.html");
+        page.source = String(page.source).replace("</head>", `<meta name="kaiwa-chunks" content="/${list}"></head>`);
+      },
     },
   };
 }

@@ -16,7 +16,7 @@ use crate::policy::{NodeUrls, content_security_policy};
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 12] = [
+const SECTIONS: [&str; 14] = [
     "account",
     "automation",
     "companies",
@@ -25,10 +25,12 @@ const SECTIONS: [&str; 12] = [
     "gallery",
     "inbox",
     "live",
+    "quality",
     "reports",
     "search",
     "settings",
     "sign-in",
+    "workforce",
 ];
 /// The operator's section. Only the admin listener serves it, so that nobody enters the admin key on the public port.
 const SYSTEM: &str = "system";

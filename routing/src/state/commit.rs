@@ -106,6 +106,9 @@ impl Tenant {
         {
             row.checkpoints[slot as usize] = checkpoint;
         }
+        if let Some(records) = changes.records {
+            self.stored.records.commit(*records);
+        }
         for id in changes.deleted_files {
             let deleted = Arc::make_mut(&mut self.stored.deleted_files);
             if deleted.len() >= crate::limits::DELETED_FILES_MAX {

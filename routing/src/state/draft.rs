@@ -87,6 +87,7 @@ pub(crate) struct Changes {
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
     pub(super) saved_view: Option<(AgentId, crate::ids::ViewId, Option<Arc<crate::saved_views::SavedView>>)>,
+    pub(super) records: Option<Box<super::rows::records::RecordChanges>>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
     pub(super) last_number: u64,

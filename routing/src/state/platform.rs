@@ -22,6 +22,7 @@ pub(super) mod mentions;
 pub(super) mod outbound;
 pub(super) mod outbox;
 pub(super) mod quarantine;
+pub(super) mod records;
 pub(super) mod redaction;
 pub(super) mod reply_limits;
 pub(super) mod resources;

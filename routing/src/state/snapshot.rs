@@ -19,6 +19,7 @@ use super::idempotency::{Unpacked, Window, WindowKey};
 use super::report::Report;
 use super::rows::agent::Agent;
 use super::rows::queue::Queue;
+use super::rows::records::{RecordRows, RecordTotals};
 use super::rows::tenant::TenantRows;
 use super::rows::tombstones::Tombstones;
 use crate::archive::{ArchiveObject, Catalog};
@@ -75,12 +76,15 @@ struct TenantHeader {
     quotas: crate::quotas::StateQuotas,
     mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
+    record_totals: Arc<RecordTotals>,
     // The number of frames of each kind that follow.
     resources: u64,
     seeds: u64,
     redacted: u64,
     holds: u64,
     saved_views: u64,
+    records: u64,
+    staged_records: u64,
     archive: u64,
     conversations: u64,
     tombstones: u64,
@@ -148,6 +152,9 @@ impl CapturedState {
                 redacted: stored.keys.redacted.len() as u64,
                 holds: stored.holds.len() as u64,
                 saved_views: stored.saved_views.len() as u64,
+                record_totals: stored.records.totals.clone(),
+                records: stored.records.heads.len() as u64,
+                staged_records: stored.records.staged.len() as u64,
                 archive: stored.archive.len() as u64,
                 conversations: stored.conversations.len() as u64,
                 tombstones: stored.tombstones.rows().len() as u64,
@@ -174,6 +181,8 @@ impl CapturedState {
             stored.keys.redacted.iter().try_for_each(|entry| out.frame(&entry))?;
             stored.holds.iter().try_for_each(|hold| out.frame(&hold))?;
             stored.saved_views.iter().try_for_each(|row| out.frame(&row))?;
+            out.rows(&stored.records.heads)?;
+            out.rows(&stored.records.staged)?;
             stored.archive.iter().try_for_each(|object| out.frame(object))?;
             out.settings(&stored.skills)?;
             out.settings(&stored.rules)?;
@@ -485,6 +494,11 @@ impl FrameReader<'_> {
         let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
         let holds = Arc::new(self.frame_map(header.holds)?);
         let saved_views = self.rows(header.saved_views)?;
+        let records = RecordRows {
+            heads: self.rows(header.records)?,
+            staged: self.rows(header.staged_records)?,
+            totals: header.record_totals,
+        };
         let objects = (0..header.archive).map(|_| self.frame::<ArchiveObject>());
         let archive = Arc::new(objects.collect::<io::Result<Catalog>>()?);
         let (skills, rules, slas) = (self.settings()?, self.settings()?, self.settings()?);
@@ -507,6 +521,7 @@ impl FrameReader<'_> {
             audit: header.audit,
             holds,
             saved_views,
+            records,
             archive,
             uploads: header.uploads,
             files_bytes: header.files_bytes,

@@ -392,6 +392,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 shared
             }),
         }),
+        write_records(),
         (agent(), 0u64..40).prop_map(|(agent, until)| Command::MarkMentionsSeen { agent, until }),
         conversation().prop_map(|conversation| Command::RequestHuman { conversation }),
         turn(),
@@ -674,5 +675,35 @@ fn sender_claim() -> impl Strategy<Value = Box<routing::email::SenderClaim>> {
             quarantine: (kind == 2).then_some(routing::quarantine::QuarantineReason::Spam),
             ..Default::default()
         })
+    })
+}
+
+fn write_records() -> impl Strategy<Value = Command> {
+    use routing::records::{RecordCondition, RecordId, RecordPart, RecordValue, RecordWrite};
+
+    let owner = proptest::option::of(conversation());
+    ("[ab]", any::<u128>(), owner, any::<[bool; 4]>()).prop_map(|(key, id, conversation, choices)| {
+        let [stages, must_be_new, puts, deletes] = choices;
+        let record = RecordId {
+            collection: "test".to_owned(),
+            key,
+        };
+        let part = RecordPart {
+            value: RecordValue {
+                id,
+                bytes: 1,
+                conversation,
+            },
+            offset: 0,
+            content: routing::files::Blob([7].into()),
+        };
+        let mut write = RecordWrite::default();
+        write.parts.extend(stages.then_some(part));
+        write
+            .conditions
+            .extend(must_be_new.then(|| RecordCondition::Version(record.clone(), 0)));
+        write.changes.extend(puts.then(|| (record.clone(), Some(id))));
+        write.changes.extend(deletes.then_some((record, None)));
+        Command::WriteRecords(Box::new(write))
     })
 }

@@ -584,6 +584,7 @@ impl Names {
                 is_met,
                 ..
             } => format!("{} SLA {} met={is_met}", self.c(*conversation), metric.as_str()),
+            Event::Records(event) => format!("records: {event:?}"),
             Event::CapacityWaived { agent } => format!("{} goes beyond capacity", self.a(*agent)),
             Event::Derived { source, conversation } => {
                 format!("{} derives from {}", self.c(*conversation), self.c(*source))

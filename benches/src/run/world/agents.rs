@@ -346,6 +346,17 @@ impl World {
         }
     }
 
+    pub(super) fn plan_duty(&mut self, agent: usize) {
+        let Some(periods) = self.scenario.agents[self.agents[agent].plan].duty_ms.clone() else {
+            return;
+        };
+        self.go_away(agent, 0);
+        for period in periods {
+            self.plan(period.start * 1_000, Task::Back(agent));
+            self.plan(period.end * 1_000, Task::OffDuty(agent));
+        }
+    }
+
     pub(super) fn plan_break(&mut self, agent: usize, at_us: u64) {
         if let Some(every) = self.scenario.agents[self.agents[agent].plan].break_every {
             let mut rng = lot(self.seed, kind::BREAK, self.agents[agent].id as u64, at_us);
@@ -387,7 +398,7 @@ impl World {
         self.scenario.agents[agent.plan].concurrency as i64 - agent.has.len() as i64
     }
 
-    pub(super) fn take_break(&mut self, agent: usize, at_us: u64) {
+    pub(super) fn go_away(&mut self, agent: usize, at_us: u64) {
         self.frees(self.agents[agent].group, -self.free_places(agent));
         self.agents[agent].available = false;
         self.presence(
@@ -397,6 +408,10 @@ impl World {
             },
             at_us,
         );
+    }
+
+    pub(super) fn take_break(&mut self, agent: usize, at_us: u64) {
+        self.go_away(agent, at_us);
         let law = self.scenario.agents[self.agents[agent].plan].break_length;
         let mut rng = lot(self.seed, kind::BREAK, self.agents[agent].id as u64, at_us ^ 1 << 63);
         let after_us = (law.draw(&mut rng) * 1e3) as u64;

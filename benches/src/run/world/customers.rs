@@ -57,6 +57,7 @@ impl World {
             self.plan(disconnects.at_ms * 1_000, Task::Disconnects(number));
         }
         for agent in 0..self.agents.len() {
+            self.plan_duty(agent);
             self.plan_break(agent, 0);
             self.plan_reconnect(agent, 0);
         }

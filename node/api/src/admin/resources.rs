@@ -222,7 +222,7 @@ pub(crate) async fn page(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourceListParams),
     responses((status = 200, body = AnyResourcePage)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -247,7 +247,7 @@ pub async fn list(
         ("name" = String, Path, description = "The name of the resource."), VersionParams
     ),
     responses((status = 200, body = AnyResourceVersion)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -284,7 +284,7 @@ pub async fn get(
         ("name" = String, Path, description = "The name of the resource."), VersionListParams
     ),
     responses((status = 200, body = AnyResourceHistory)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
 )]
 pub async fn versions(
     State(state): State<AppState>,
@@ -355,7 +355,7 @@ async fn save(
         ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -396,7 +396,7 @@ pub async fn put(
         ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -427,7 +427,7 @@ pub async fn remove(
     post, path = "/v1/admin/tenants/{tenant}/resources", tag = "resources", request_body = ResourceChanges,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write")))
+    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
 )]
 pub async fn change(
     State(state): State<AppState>,

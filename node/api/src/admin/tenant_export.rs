@@ -1,4 +1,4 @@
-//! Streams all of a tenant's data as newline-delimited JSON.
+//! Streams a tenant's data as newline-delimited JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,12 +43,13 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(export))
 }
 
-/// Exports all of a tenant's data.
+/// Exports a tenant's data.
 ///
 /// Each line is an object with `type` and `data`. The types are, in order: `tenant`, `policy`, `resource`, `agent` and `view`,
 /// `contact` and `company`, `conversation` followed by each `entry` of its transcript, `audit` and `end`. Secrets are omitted, and
 /// files appear as references in entries. The export is complete only if its last record is `end`, which holds the
 /// number of records of each type and the SHA-256 hash of all earlier lines. Changes during the export may be missing.
+/// Workforce plans, agents' requests and quality reviews are not included.
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist.

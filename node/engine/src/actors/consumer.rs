@@ -14,6 +14,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
+use routing::records::{KeyRange, RecordEvent};
 use routing::resources::ResourceId;
 use runtime::keyed_mutex::KeyedMutex;
 use runtime::metrics;
@@ -99,8 +100,7 @@ impl Consumer {
     /// Queues event batches for dispatch, skipping those that no subscription needs. Never blocks.
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
-        let is_relevant =
-            |one: &TenantEvent| matches!(one.event, Event::Resource(_)) || subscribed.contains(&one.tenant);
+        let is_relevant = |one: &TenantEvent| affects_subscriptions(&one.event) || subscribed.contains(&one.tenant);
         for batch in batches.iter().filter(|batch| batch.events.iter().any(is_relevant)) {
             // There is no receiver while the consumer restarts, and it then reads the state.
             let _ = self.batches.send(batch.clone());
@@ -159,7 +159,7 @@ impl Consumer {
         let mut reconfigured = BTreeSet::new();
         let mut changed: HashMap<TenantId, Changes> = HashMap::new();
         for TenantEvent { tenant, event } in &batch.events {
-            if matches!(event, Event::Resource(_)) {
+            if affects_subscriptions(event) {
                 reconfigured.insert(*tenant);
             }
             let changes = changed.entry(*tenant).or_default();
@@ -247,6 +247,13 @@ impl Consumer {
             return found;
         };
         for (sink_index, sink) in self.sinks.iter().enumerate() {
+            if let Some(collection) = sink.collection() {
+                if !tenant.records(collection, &KeyRange::all(), 1).is_empty() {
+                    let (kind, name) = (sink.kind().to_owned(), String::new());
+                    found.push(((sink_index, ResourceId { kind, name }), Vec::new()));
+                }
+                continue;
+            }
             if sink.is_per_tenant() {
                 let versions: Vec<u64> = tenant.resources(sink.kind(), "").map(|(_, version)| version).collect();
                 let all = ResourceId {
@@ -290,6 +297,10 @@ impl Consumer {
             subscription.sleep(policy.failed(started.elapsed())).await;
         }
     }
+}
+
+fn affects_subscriptions(event: &Event) -> bool {
+    matches!(event, Event::Resource(_) | Event::Records(RecordEvent::Committed))
 }
 
 fn conversation_of(event: &Event) -> Option<ConversationId> {

@@ -40,6 +40,12 @@ pub trait Sink: Send + Sync + 'static {
         false
     }
 
+    /// Returns the collection of records that this sink serves instead of resources. Each tenant has one subscription
+    /// while its collection is not empty. A change of records does not restart it, so it must run until it is stopped.
+    fn collection(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Processes events for one resource, such as a webhook, starting from its checkpoint and the current state.
     ///
     /// When the subscription is stopping, finish the work in flight and return, because the next run for the same
@@ -99,6 +105,21 @@ impl Subscription {
             first = self.changes.recv() => first,
         };
         Some(merge(first.ok(), &mut self.changes))
+    }
+
+    /// Returns the version of the last write to a collection of the tenant's records.
+    pub fn revision(&self, collection: &str) -> u64 {
+        let state = self.leader.state.read();
+        state
+            .tenant(self.tenant)
+            .map_or(0, |tenant| tenant.record_revision(collection))
+    }
+
+    /// Waits until a collection's [revision](Self::revision) differs from `seen`. Returns `false` if the subscription
+    /// is stopping. This method is cancel safe.
+    pub async fn records_changed(&mut self, collection: &str, seen: u64) -> bool {
+        while self.revision(collection) == seen && self.changed().await.is_some() {}
+        !self.is_stopping()
     }
 
     /// Waits until the subscription is stopping.

@@ -62,6 +62,12 @@ pub enum EventPayload {
         /// The imported conversation.
         conversation: ConversationId,
     },
+    /// A quality review was submitted, acknowledged, disputed, changed or deleted. Read it from `/v1/quality/reviews`.
+    #[serde(rename = "review.changed")]
+    ReviewChanged {
+        /// The reviewed conversation.
+        conversation: ConversationId,
+    },
     /// An agent signed in, signed out or changed status.
     #[serde(rename = "agent.presence")]
     AgentPresence {

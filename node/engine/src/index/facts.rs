@@ -166,6 +166,7 @@ impl FactsBuilder {
             nps: feedback.nps,
             has_comments: !feedback.comments.is_empty(),
             bot,
+            review: feedback.review,
             cart: attributes.get(CART_TOTAL).copied().and_then(amount),
             orders: feedback.orders,
             wait: (visits.answered + visits.abandoned > 0).then_some(Wait {

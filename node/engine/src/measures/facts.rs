@@ -1,5 +1,6 @@
 //! What reports know about a conversation.
 
+use routing::contacts::ReviewResult;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,7 @@ pub(crate) struct Facts {
     pub nps: Option<u8>,
     pub has_comments: bool,
     pub bot: Option<BotFacts>,
+    pub review: Option<ReviewResult>,
     /// The value of the customer's cart, unless it is empty.
     pub cart: Option<f64>,
     /// The currency and the total, in thousandths, of each order.

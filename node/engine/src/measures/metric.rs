@@ -61,6 +61,11 @@ pub enum ReportMetric {
     Cost,
     CostPerContact,
     ReturnOnInvestment,
+    QualityScore,
+    Reviewed,
+    QualityPassRate,
+    CriticalFailures,
+    DisputedReviews,
 }
 
 /// How the values of conversations become one number.
@@ -102,6 +107,9 @@ impl ReportMetric {
             | Self::Orders
             | Self::Revenue
             | Self::LostCartValue
+            | Self::Reviewed
+            | Self::CriticalFailures
+            | Self::DisputedReviews
             | Self::Cost => Aggregate::Sum,
             Self::ServiceLevel
             | Self::AverageWait
@@ -119,6 +127,8 @@ impl ReportMetric {
             | Self::BotResolutionRate
             | Self::BotCsat
             | Self::ConversionRate
+            | Self::QualityScore
+            | Self::QualityPassRate
             | Self::CostPerContact => Aggregate::Mean,
             Self::MedianFirstResponseTime => Aggregate::Percentile(50),
             Self::WaitP90 => Aggregate::Percentile(90),
@@ -155,6 +165,11 @@ impl ReportMetric {
             | Self::BotHandoffs
             | Self::BotResolutionRate
             | Self::BotCsat => facts.bot.map(|bot| bot.agent),
+            Self::QualityScore
+            | Self::Reviewed
+            | Self::QualityPassRate
+            | Self::CriticalFailures
+            | Self::DisputedReviews => facts.review.map(|review| review.agent),
             _ => facts.agent,
         }
     }
@@ -267,6 +282,11 @@ impl Measure {
             Metric::LostCartValue => lost_cart,
             Metric::Cost | Metric::CostPerContact => Some(context.cost(facts)),
             Metric::ReturnOnInvestment => Some(facts.revenue(&self.currency).unwrap_or(0.0) - context.cost(facts)),
+            Metric::QualityScore => Some(f64::from(facts.review?.permille) / 1_000.0),
+            Metric::Reviewed => count_if(facts.review.is_some()),
+            Metric::QualityPassRate => share(facts.review?.passed),
+            Metric::CriticalFailures => count_if(facts.review?.critical_failure),
+            Metric::DisputedReviews => count_if(facts.review?.disputed),
         }
     }
 }

@@ -137,7 +137,7 @@ impl ChangedDays {
             let (at_ms, item, data): FeedRow = read_plain(&row).map_err(internal)?;
             match (item, data) {
                 (FeedItem::Presence { .. }, _) => _ = changes.presence.insert(day_at(at_ms)),
-                (FeedItem::Survey { .. } | FeedItem::Order { .. }, _) => {}
+                (FeedItem::Survey { .. } | FeedItem::Order { .. } | FeedItem::Review { .. }, _) => {}
                 (FeedItem::Updated { conversation, .. }, _) => _ = changes.conversations.insert(day_of(conversation)),
                 (FeedItem::Customer { .. }, Some(FeedData::Contact(number, index, place))) => {
                     let merged = merged_conversations(replica, &fact_key(replica.tenant, number, index, place))?;

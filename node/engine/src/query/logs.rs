@@ -71,6 +71,7 @@ impl Paged for FeedRecord {
             (_, Some(ContactUpdate::Feedback(feedback))) => match &feedback.kind {
                 FeedbackKind::Survey { comments, .. } => comments.values().map(String::len).sum(),
                 FeedbackKind::Order { id, .. } => id.len(),
+                FeedbackKind::Review(_) => 0,
             },
             _ => self.entry.as_ref().map_or(0, Paged::text_bytes),
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use routing::contacts::FeedbackKind;
+use routing::contacts::{FeedbackKind, ReviewResult};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId, CustomerId, QueueId};
 use runtime::error::EngineError;
@@ -65,7 +65,7 @@ pub struct ReportConversation {
     /// The conversation's number.
     pub number: u64,
     /// What it contributes: a duration in milliseconds, an amount, 1 for a count, 1 or 0 for a rate, and 100, 0 or -100
-    /// for NPS. For the return on investment, it is revenue minus cost.
+    /// for NPS. For the return on investment, it is revenue minus cost. A quality score is from 0 to 1.
     pub value: f64,
     /// The subject, or else the start of the latest message.
     pub title: Option<String>,
@@ -103,6 +103,7 @@ pub(crate) struct CombinedFeedback {
     pub comments: BTreeMap<String, String>,
     /// The currency and the total, in thousandths, of each order.
     pub orders: Vec<(String, u64)>,
+    pub review: Option<ReviewResult>,
 }
 
 impl Replica<'_> {
@@ -131,6 +132,7 @@ impl Replica<'_> {
                 FeedbackKind::Order {
                     thousandths, currency, ..
                 } => all.orders.push((currency, thousandths)),
+                FeedbackKind::Review(result) => all.review = result,
             }
         }
         Ok(all)

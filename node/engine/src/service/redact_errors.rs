@@ -179,6 +179,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::Restore { .. }
         | Command::SkipRestore { .. }
         | Command::Import(_)
+        | Command::WriteRecords(_)
         | Command::CountRepeats(_)
         | Command::InitializeKeys { .. }
         | Command::UpdateArchive { .. }

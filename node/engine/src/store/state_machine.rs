@@ -21,6 +21,7 @@ use routing::feed::FeedItem;
 use routing::files::{StoredFile, parts};
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::keys::{CustomerNumber, KeyPath};
+use routing::records::RecordEvent;
 use routing::rejection::Rejection;
 use routing::repeats::{Mark, MarkId};
 use routing::state::State;
@@ -33,9 +34,10 @@ use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
 use super::tables::{
     ADDRESSES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES, EncryptedContent,
-    Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, REPLACEMENTS, REPORTS,
-    RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key, fact_key, feed_key,
-    feedback_key, file_key, mark_key, part_key, plain, presence_key, replacement_key, resource_key, visit_key,
+    Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, RECORD_PARTS, REPLACEMENTS,
+    REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key, fact_key,
+    feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key, replacement_key,
+    resource_key, visit_key,
 };
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
@@ -312,6 +314,7 @@ impl RowWriter<'_> {
                     }
                     self.put(FILES, file_key(tenant, *file), None);
                 }
+                Event::Records(event) => self.record(tenant, event),
                 Event::Audit(record) => {
                     let key = feed_key(tenant, record.number);
                     self.put(AUDIT, key, Some(plain(&record.line)));
@@ -323,6 +326,29 @@ impl RowWriter<'_> {
             for (key, batch) in batches.finish(tenant, index) {
                 self.put(REPORTS, key, Some(batch));
             }
+        }
+    }
+
+    fn record(&mut self, tenant: TenantId, event: &RecordEvent) {
+        match event {
+            RecordEvent::Staged(part) => {
+                let place = part
+                    .value
+                    .conversation
+                    .map_or_else(KeyPath::records, KeyPath::conversation);
+                let sealed = self.encrypt(tenant, place, &part.content);
+                self.put(
+                    RECORD_PARTS,
+                    record_part_key(tenant, part.value.id, part.offset),
+                    sealed,
+                );
+            }
+            RecordEvent::Released(value) => {
+                for offset in parts(value.bytes) {
+                    self.put(RECORD_PARTS, record_part_key(tenant, value.id, offset), None);
+                }
+            }
+            RecordEvent::Committed => {}
         }
     }
 
@@ -504,6 +530,7 @@ impl RowWriter<'_> {
                     let (kind, name) = match &feedback.kind {
                         FeedbackKind::Survey { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
                         FeedbackKind::Order { id, .. } => (1, id.as_str()),
+                        FeedbackKind::Review(_) => (2, ""),
                     };
                     // The number is above every sequence number, and can be incremented without overflow.
                     (

@@ -80,6 +80,8 @@ pub const MARKS: u8 = 25;
 /// The unencrypted table that maps `(tenant, conversation)` to the [`ContactVisibility`] of a closed conversation. It is
 /// not archived, so contacts can be indexed and authorized without the archive.
 pub const CONTACT_VISIBILITY: u8 = 26;
+/// The values of [records](routing::records). It maps `(tenant, value, offset)` to the part at that offset.
+pub const RECORD_PARTS: u8 = 27;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
@@ -256,6 +258,11 @@ pub fn part_key(tenant: TenantId, file: FileId, offset: u64) -> Vec<u8> {
     let mut key = file_key(tenant, file);
     key.extend(offset.to_be_bytes());
     key
+}
+
+/// Returns the key in [`RECORD_PARTS`] of the part of a value that starts at byte `offset`.
+pub fn record_part_key(tenant: TenantId, value: u128, offset: u64) -> Vec<u8> {
+    [&tenant.0.to_be_bytes()[..], &value.to_be_bytes(), &offset.to_be_bytes()].concat()
 }
 
 /// Extracts the day and the log index from a key built by [`report_key`], or returns `None` if the key is too short.

@@ -30,6 +30,8 @@ pub enum ReportKind {
     Sla,
     /// CSAT, NPS and comments.
     Satisfaction,
+    /// The scores of quality reviews, beside CSAT.
+    Quality,
     /// What bots resolved and handed off.
     Bots,
     /// Conversion, revenue, carts and costs.

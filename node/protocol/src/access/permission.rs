@@ -86,6 +86,14 @@ permissions! {
     EventsRead = "events:read",
     /// Send campaign messages.
     CampaignsSend = "campaigns:send",
+    /// Read forecasts, staffing plans, schedules and adherence.
+    WorkforceRead = "workforce:read",
+    /// Create forecasts and schedules, publish schedules, and decide on time off and shift swaps.
+    WorkforceManage = "workforce:manage",
+    /// Review conversations and read reviews.
+    QualityReview = "quality:review",
+    /// Manage scorecards, sampling rules, calibrations and disputes.
+    QualityManage = "quality:manage",
     /// Export or delete the workspace, and appoint or change its owners.
     WorkspaceOwn = "workspace:own",
 }
@@ -222,9 +230,20 @@ pub fn built_in_role(name: &str) -> Option<Permissions> {
             SettingsRead,
             MembersRead,
             BlocklistWrite,
+            WorkforceRead,
+            WorkforceManage,
+            QualityReview,
+            QualityManage,
         ]),
         "agent" => Permissions::of(&[ConversationsHandle, ContactsRead, ContactsWrite]),
-        "read_only" => Permissions::of(&[ConversationsRead, ContactsRead, ReportsRead, MembersRead, SettingsRead]),
+        "read_only" => Permissions::of(&[
+            ConversationsRead,
+            ContactsRead,
+            ReportsRead,
+            MembersRead,
+            SettingsRead,
+            WorkforceRead,
+        ]),
         _ => return None,
     })
 }

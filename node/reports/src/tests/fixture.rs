@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use routing::command::{Command, Principal};
-use routing::contacts::{ContactUpdate, Feedback, FeedbackKind};
+use routing::contacts::{ContactUpdate, Feedback, FeedbackKind, ReviewResult};
 use routing::ids::{AgentId, CustomerId};
 use routing::settings::{AgentSettings, BOT};
 use runtime::clock::now_ms;
@@ -154,6 +154,14 @@ impl Fixture {
         });
         let bob = self.import("bob", at(10), [120, 180, 1_200], details).await;
         self.feedback("bob", &bob, nps(6));
+        let review = ReviewResult {
+            agent: testing::BERT,
+            permille: 0,
+            passed: false,
+            critical_failure: true,
+            disputed: true,
+        };
+        self.feedback("bob", &bob, FeedbackKind::Review(Some(review)));
         bob
     }
 

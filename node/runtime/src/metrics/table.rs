@@ -232,6 +232,14 @@ pub const METRICS: &[Metric] = &[
         "Messages and notes that were imported through this node.",
     ),
     counter(
+        "kaiwa_quality_samples_total",
+        "Conversations that a sampling rule selected for a quality review, by outcome: queued, queue_full.",
+    ),
+    counter(
+        "kaiwa_quality_review_changes_total",
+        "Changes to quality reviews, by the new status: submitted, acknowledged, disputed, resolved.",
+    ),
+    counter(
         "kaiwa_repeat_contacts_total",
         "Repeat contacts that this node added to the reports while it was the leader.",
     ),
@@ -326,6 +334,23 @@ pub const METRICS: &[Metric] = &[
     counter(
         "kaiwa_analytics_exports_total",
         "Updates of a tenant's continuous analytics export, by outcome: ok, failed.",
+    ),
+    counter(
+        "kaiwa_workforce_jobs_total",
+        "Attempts to run a planning job, by kind and outcome: succeeded, rejected (unusable input), failed, canceled, interrupted (will be retried).",
+    ),
+    histogram(
+        "kaiwa_workforce_job_duration_seconds",
+        Some(HUMAN_BUCKETS_S),
+        "Duration of an attempt to run a planning job, by kind: forecast, staffing, schedule, prediction.",
+    ),
+    gauge(
+        "kaiwa_workforce_jobs_pending",
+        "Queued and running planning jobs of the tenants that this node leads.",
+    ),
+    gauge(
+        "kaiwa_workforce_oldest_job_age_seconds",
+        "Age of the oldest queued or running planning job of the tenants that this node leads.",
     ),
     counter(
         "kaiwa_conversations_offered_total",
@@ -705,6 +730,22 @@ pub const METRICS: &[Metric] = &[
 /// event.
 pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
+    (
+        "kaiwa_workforce_jobs_total",
+        &[("kind", "forecast"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_workforce_jobs_total",
+        &[("kind", "staffing"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_workforce_jobs_total",
+        &[("kind", "schedule"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_workforce_jobs_total",
+        &[("kind", "prediction"), ("outcome", "failed")],
+    ),
     ("kaiwa_reassignments_total", &[("reason", "no_reply")]),
     ("kaiwa_reassignments_total", &[("reason", "lease_lost")]),
     ("kaiwa_invariant_violations_total", &[("invariant", "C")]),

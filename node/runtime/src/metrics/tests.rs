@@ -95,6 +95,10 @@ fn report_everything() {
     backup_finished(true, 1_900_000_000_000);
     analytics::lag(ms);
     analytics::exported(true);
+    quality_samples("queued", 1);
+    quality_review_changed("submitted");
+    workforce::backlog(1, ms);
+    workforce::job_ended("forecast", "succeeded", ms);
     automation::runs("acme", 1, 0);
     automation::evaluated("late", 1);
     automation::interrupted(1);

@@ -58,6 +58,7 @@ const PUBLIC: &[&str] = &[
     "GET /v1/widgets/{tenant}/{widget}",
     "POST /v1/widgets/{tenant}/{widget}",
     "GET /v1/widgets/{tenant}/{widget}/challenge",
+    "GET /v1/workforce/calendars/{token}",
 ];
 
 #[test]

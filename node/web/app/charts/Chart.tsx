@@ -5,7 +5,7 @@ import { t } from "@/i18n";
 import { formatNumber, Table, ToggleIconButton } from "@/ui";
 import styles from "./Chart.module.css";
 import { colorToken, layers } from "./plot";
-import type { ChartProps, Series } from "./types";
+import type { Band, ChartProps, Series } from "./types";
 import { usePlot } from "./usePlot";
 
 /** A line or bar chart with a legend. The arrow keys step through its points, and a button shows them as a table. */
@@ -22,6 +22,12 @@ export function Chart(props: ChartProps) {
             <li key={series.label}>
               <Swatch series={series} position={position} />
               {series.label}
+            </li>
+          ))}
+          {props.bands?.map((band, position) => (
+            <li key={band.label}>
+              <BandSwatch position={position} />
+              {band.label}
             </li>
           ))}
         </ul>
@@ -42,12 +48,20 @@ function Swatch({ series, position }: { series: Series; position: number }) {
   return <span className={className} style={{ color: `var(${colorToken(series, position)})` }} />;
 }
 
+function BandSwatch({ position }: { position: number }) {
+  return <span className={styles.swatch} style={{ color: "var(--accent-solid)", opacity: 0.4 / (position + 1) }} />;
+}
+
 function formatValue({ format = formatNumber }: ChartProps, value: number | null | undefined): string {
   return value == null ? "–" : format(value);
 }
 
+function formatBand(props: ChartProps, { low, high }: Band, index: number): string {
+  return low[index] == null ? "–" : `${formatValue(props, low[index])} – ${formatValue(props, high[index])}`;
+}
+
 function Plot(props: ChartProps) {
-  const { label, labels, series, marker, onSelect } = props;
+  const { label, labels, series, bands = [], marker, onSelect } = props;
   const { host, plot } = usePlot(props);
   const [cursor, setCursor] = useState<number>();
   /** Whether the current tap only reveals the tooltip. Touch has no hover, so the second tap selects. */
@@ -71,7 +85,10 @@ function Plot(props: ChartProps) {
     onSelect?.(index, (bar ?? candidates.sort((a, b) => distance(a) - distance(b))[0])?.position ?? 0);
   }
 
-  const readings = series.map((one) => `${one.label} ${formatValue(props, one.values[active])}`);
+  const readings = [
+    ...series.map((one) => `${one.label} ${formatValue(props, one.values[active])}`),
+    ...bands.map((band) => `${band.label} ${formatBand(props, band, active)}`),
+  ];
   const overlay = plot && last >= 0 && (
     <div
       aria-hidden
@@ -105,6 +122,13 @@ function Plot(props: ChartProps) {
                 <strong>{formatValue(props, one.values[active])}</strong>
               </p>
             ))}
+            {bands.map((band, position) => (
+              <p key={band.label}>
+                <BandSwatch position={position} />
+                <span>{band.label}</span>
+                <strong>{formatBand(props, band, active)}</strong>
+              </p>
+            ))}
           </div>
         </>
       )}
@@ -134,7 +158,7 @@ function Plot(props: ChartProps) {
 }
 
 function DataTable(props: ChartProps) {
-  const { label, labels, series, onSelect } = props;
+  const { label, labels, series, bands = [], onSelect } = props;
   return (
     <Table label={label} className={styles.table}>
       <thead>
@@ -142,7 +166,7 @@ function DataTable(props: ChartProps) {
           <th>
             <span className="sr-only">{label}</span>
           </th>
-          {series.map((one) => (
+          {[...series, ...bands].map((one) => (
             <th key={one.label}>{one.label}</th>
           ))}
         </tr>
@@ -162,6 +186,9 @@ function DataTable(props: ChartProps) {
                   formatValue(props, one.values[index])
                 )}
               </td>
+            ))}
+            {bands.map((band) => (
+              <td key={band.label}>{formatBand(props, band, index)}</td>
             ))}
           </tr>
         ))}

@@ -1,4 +1,4 @@
 /** Charts and stat tiles. Import them only from lazily loaded pages, which keeps uPlot out of the first load. */
 export { Chart } from "./Chart";
 export { Stat, Stats } from "./Stat";
-export type { ChartProps, Series } from "./types";
+export type { Band, ChartProps, Series } from "./types";

@@ -37,12 +37,13 @@ export function layers({ series, labels, kind }: ChartProps) {
 }
 
 export function plotData(props: ChartProps): uPlot.AlignedData {
-  return [props.labels.map((_, index) => index), ...layers(props).map(({ values }) => values)];
+  const edges = props.bands?.flatMap(({ high, low }) => [[...high], [...low]]) ?? [];
+  return [props.labels.map((_, index) => index), ...layers(props).map(({ values }) => values), ...edges];
 }
 
 /** Builds the options. `current` returns the latest props, and colors are resolved against `host` on each draw. */
 export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot.Options {
-  const { series, kind, unit, height = 240 } = current();
+  const { series, bands = [], ticks, kind, unit, height = 240 } = current();
   const style = getComputedStyle(host);
   const color = (token: string) => () => style.getPropertyValue(token);
   const font = `12px ${style.fontFamily}`;
@@ -51,8 +52,9 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
   if (ruler) ruler.font = font;
   const widest = (texts: readonly string[]) =>
     Math.ceil(Math.max(0, ...texts.map((text) => ruler?.measureText(text).width ?? 0)));
-  const labelWidth = () => widest([current().labels.reduce((a, b) => (b.length > a.length ? b : a), "")]);
-  const isSingleLine = series.filter(({ isComparison }) => !isComparison).length === 1;
+  const axisLabels = () => [...(current().ticks ?? current().labels).values()];
+  const labelWidth = () => widest([axisLabels().reduce((a, b) => (b.length > a.length ? b : a), "")]);
+  const isSingleLine = !bands.length && series.filter(({ isComparison }) => !isComparison).length === 1;
 
   const drawn = layers(current()).map(({ source, position, isBar }, layer): uPlot.Series => {
     const stroke = color(colorToken(source, position));
@@ -87,7 +89,11 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
     legend: { show: false },
     // The component draws the cursor, so that the keyboard and touch can move it too.
     cursor: { show: false },
-    series: [{}, ...drawn],
+    series: [{}, ...drawn, ...Array.from({ length: 2 * bands.length }, () => ({ width: 0, points: { show: false } }))],
+    bands: bands.map((_, band) => ({
+      series: [drawn.length + 2 * band + 1, drawn.length + 2 * band + 2],
+      fill: () => `color-mix(in srgb, ${color("--accent-solid")()} 15%, transparent)`,
+    })),
     scales: {
       x: { time: false, range: () => [-0.5, Math.max(1, current().labels.length) - 0.5] },
       y: {
@@ -105,7 +111,8 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
         grid: { show: false },
         incrs: LABEL_STEPS,
         space: () => labelWidth() + 24,
-        values: (_, ticks) => ticks.map((tick) => current().labels[tick] ?? ""),
+        ...(ticks && { splits: () => [...(current().ticks?.keys() ?? [])] }),
+        values: (_, points) => points.map((point) => current().ticks?.get(point) ?? current().labels[point] ?? ""),
       },
       {
         ...axis,

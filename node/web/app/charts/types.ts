@@ -10,12 +10,23 @@ export interface Series {
   pointLabels?: readonly string[];
 }
 
+/** A shaded range in the accent color, such as a prediction interval. */
+export interface Band {
+  label: string;
+  low: readonly (number | null)[];
+  high: readonly (number | null)[];
+}
+
 export interface ChartProps {
   /** The accessible name. */
   label: string;
   /** The names of the points on the x axis, which are evenly spaced. */
   labels: readonly string[];
+  /** Replaces the labels on the x axis with a few others, by the index of their point. */
+  ticks?: ReadonlyMap<number, string>;
   series: readonly Series[];
+  /** Nested ranges, from the narrowest to the widest. */
+  bands?: readonly Band[];
   /** Defaults to `line`. The bars of several series are stacked. */
   kind?: "line" | "bar";
   /** Formats a value for the axis, the tooltip and the table. Defaults to `formatNumber`. */

@@ -13,7 +13,14 @@ export function usePlot(props: ChartProps) {
     latest.current = props;
   });
 
-  const structure = [props.kind, props.unit, props.height, ...props.series.map(colorToken)].join();
+  const structure = [
+    props.kind,
+    props.unit,
+    props.height,
+    props.bands?.length,
+    !props.ticks,
+    ...props.series.map(colorToken),
+  ].join();
   // biome-ignore lint/correctness/useExhaustiveDependencies: uPlot reads these options only when it is created.
   useLayoutEffect(() => {
     const element = host.current;
@@ -36,7 +43,7 @@ export function usePlot(props: ChartProps) {
   useEffect(() => {
     // In the render that changes the structure, `plot` is still the destroyed one.
     if (plot?.root.isConnected) plot.setData(plotData(latest.current));
-  }, [plot, props.labels, props.series, props.range, props.format]);
+  }, [plot, props.labels, props.series, props.bands, props.range, props.format]);
 
   return { host, plot };
 }

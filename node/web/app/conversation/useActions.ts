@@ -1,9 +1,11 @@
 import type { Conversation } from "@kaiwa/sdk";
+import { useNavigate } from "@tanstack/react-router";
 import {
   Activity,
   AlarmClock,
   ArrowLeftRight,
   Check,
+  ClipboardCheck,
   Download,
   Ear,
   Eye,
@@ -65,6 +67,8 @@ function keywordsOf(name: ActionName): string | undefined {
 export function useActions(current: Conversation, open: (overlay: Overlay) => void) {
   const access = accessTo(current, useSession());
   const handles = useCan("conversations:handle");
+  const reviews = useCan("quality:review", "quality:manage");
+  const navigate = useNavigate();
   const accounts = useChannelAccounts().data ?? [];
   const hasDispositions = useQueueResources("disposition", current).length > 0;
   const { conversation, number, status, live, spam, quarantine, epoch, assignee } = current;
@@ -88,6 +92,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
   const finishWrapUp = () => command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
   const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
+  const review = () => navigate({ href: `/quality/conversations/${conversation}` });
   const copyLink = () => copyText(`${location.origin}/conversations/${number}`);
 
   const sections = [
@@ -126,6 +131,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canUpdate && !current.merged_into && action("merge", Merge, "merge"),
     ],
     [
+      reviews && isResolved && assignee && action("review", ClipboardCheck, review),
       action("copyLink", Link, copyLink),
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
       action("download", Download, () => downloadTranscript(current)),

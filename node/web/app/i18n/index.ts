@@ -33,6 +33,10 @@ export const LAZY_CATALOGS = {
   outbound: { en: () => import("./en/outbound.json"), ja: () => import("./ja/outbound.json") },
   messaging: { en: () => import("./en/messaging.json"), ja: () => import("./ja/messaging.json") },
   mailboxes: { en: () => import("./en/mailboxes.json"), ja: () => import("./ja/mailboxes.json") },
+  workforce: { en: () => import("./en/workforce.json"), ja: () => import("./ja/workforce.json") },
+  planning: { en: () => import("./en/planning.json"), ja: () => import("./ja/planning.json") },
+  shifts: { en: () => import("./en/shifts.json"), ja: () => import("./ja/shifts.json") },
+  quality: { en: () => import("./en/quality.json"), ja: () => import("./ja/quality.json") },
 };
 type Lazy = typeof LAZY_CATALOGS;
 

@@ -7,6 +7,7 @@ import { Stat, Stats } from "@/charts";
 import { api, unwrap, useCan, useNames } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, ErrorState, formatNumber, formatTime, PageHeader, Skeleton } from "@/ui";
+import { Adherence } from "./Adherence";
 import { AgentSheet } from "./AgentSheet";
 import { AgentGrid, AgentTable } from "./Agents";
 import { ConversationSheet } from "./ConversationSheet";
@@ -83,6 +84,7 @@ function Board({ isTv }: { isTv: boolean }) {
   if (!board) return error ? <ErrorState error={error} onRetry={refetch} /> : <Skeleton height={180} />;
 
   const openConversation = canRead ? (conversation: string) => show({ conversation, agent: undefined }) : undefined;
+  const openAgent = canRead ? (id: string) => show({ agent: id }) : undefined;
   const agent = board.agents.find(({ id }) => id === search.agent);
   const waits = board.longest.map((wait) => ({
     ...wait,
@@ -95,12 +97,11 @@ function Board({ isTv }: { isTv: boolean }) {
       <Totals board={board} />
       <div className={styles.board}>
         <Queues queues={board.queues} isTv={isTv} onOpen={openConversation} />
-        <LongestWaits waits={waits} onOpen={openConversation} />
-        {isTv ? (
-          <AgentGrid board={board} />
-        ) : (
-          <AgentTable board={board} onOpen={canRead ? (id) => show({ agent: id }) : undefined} />
-        )}
+        <div className={styles.side}>
+          <LongestWaits waits={waits} onOpen={openConversation} />
+          <Adherence now={board.at_ms} onOpen={openAgent} />
+        </div>
+        {isTv ? <AgentGrid board={board} /> : <AgentTable board={board} onOpen={openAgent} />}
       </div>
       {agent && openConversation && (
         <AgentSheet

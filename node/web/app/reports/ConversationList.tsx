@@ -15,11 +15,13 @@ export type Listed = Schemas["ReportConversation"];
 interface ConversationListProps {
   result: ReturnType<typeof useReportConversations>;
   emptyTitle: string;
+  /** Opens each conversation beside its quality review, instead of in the inbox. */
+  opensReviews?: boolean;
   renderText: (conversation: Listed) => ReactNode;
   renderValue: (conversation: Listed) => ReactNode;
 }
 
-export function ConversationList({ result, emptyTitle, renderText, renderValue }: ConversationListProps) {
+export function ConversationList({ result, emptyTitle, opensReviews, renderText, renderValue }: ConversationListProps) {
   const { agentName, queueName } = useNames();
   const { timeZone } = useReportUrl();
   const time = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
@@ -38,7 +40,11 @@ export function ConversationList({ result, emptyTitle, renderText, renderValue }
               .flatMap(({ conversations }) => conversations)
               .map((conversation) => (
                 <li key={conversation.id}>
-                  <Link href={`/conversations/${conversation.number}`}>
+                  <Link
+                    href={
+                      opensReviews ? `/quality/reviews/${conversation.id}` : `/conversations/${conversation.number}`
+                    }
+                  >
                     <ChannelIcon channel={conversation.channel} />
                     <div>
                       {renderText(conversation)}

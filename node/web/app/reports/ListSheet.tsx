@@ -96,12 +96,14 @@ function Conversations({ summary, metric }: ListProps) {
   const total = result.data?.pages[0]?.total;
   const hidden = readsAll || !number || total === undefined ? 0 : number.conversations - total;
   const isFeedback = report === "satisfaction" || metric.key.endsWith("csat");
+  const isQuality = (report === "quality" && !isFeedback) || metric.key === "quality_score";
+  const opensReviews = useCan("quality:review", "quality:manage") && isQuality;
 
   function renderValue({ value, status, rating, nps }: Listed) {
     if (isFeedback) return <Scores rating={rating} nps={nps} />;
     if (metric.unit === "count") return <StatusBadge status={status} />;
     if (metric.currency) return formatValue({ ...metric, unit: "money" }, value);
-    if (metric.unit !== "percent") return formatValue(metric, value);
+    if (metric.unit !== "percent" || metric.key === "quality_score") return formatValue(metric, value);
     return (
       <Badge icon={value ? Check : X} tone={value ? "success" : "danger"}>
         {t(value ? "common.yes" : "common.no")}
@@ -137,6 +139,7 @@ function Conversations({ summary, metric }: ListProps) {
       <ConversationList
         result={result}
         emptyTitle={t("reports.noConversations")}
+        opensReviews={opensReviews}
         renderText={renderText}
         renderValue={renderValue}
       />

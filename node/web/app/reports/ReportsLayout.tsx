@@ -1,7 +1,9 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import {
   Bot,
+  CalendarCheck,
   CalendarClock,
+  ClipboardCheck,
   Clock,
   Coins,
   Layers,
@@ -23,6 +25,7 @@ import { PageContext } from "@/settings/kit";
 import styles from "@/settings/Settings.module.css";
 import { NotFoundPage } from "@/shell/StatusPages";
 import { EmptyState, useIsPhone } from "@/ui";
+import { AdherencePage } from "./AdherencePage";
 import { CostsPage } from "./CostsPage";
 import { DIMENSIONS } from "./model";
 import { ReportPage } from "./ReportPage";
@@ -36,13 +39,21 @@ const PAGES = [
   { id: "agents", group: "people", icon: User },
   { id: "teams", group: "people", icon: Users },
   { id: "workload", group: "people", icon: Clock },
+  { id: "adherence", group: "people", icon: CalendarCheck },
   { id: "bots", group: "people", icon: Bot },
   { id: "sla", group: "results", icon: Timer },
   { id: "satisfaction", group: "results", icon: Smile },
+  { id: "quality", group: "results", icon: ClipboardCheck },
   { id: "business", group: "results", icon: TrendingUp },
   { id: "schedules", group: "manage", icon: CalendarClock },
   { id: "costs", group: "manage", icon: Coins },
 ] as const;
+
+const SPECIAL_PAGES: Record<string, () => ReactElement> = {
+  adherence: AdherencePage,
+  schedules: SchedulesPage,
+  costs: CostsPage,
+};
 
 /** The URL parameters that carry over from one report to another. */
 const SHARED = new Set(["period", "from", "to", "compare", "time_zone", ...DIMENSIONS]);
@@ -57,7 +68,8 @@ export function ReportsLayout(): ReactElement {
   const isPhone = useIsPhone();
   const canRead = useCan("reports:read");
   const canManage = useCan("settings:read");
-  const pages = PAGES.filter(({ group }) => canManage || group !== "manage");
+  const seesSchedules = useCan("workforce:read");
+  const pages = PAGES.filter(({ id, group }) => (id === "adherence" ? seesSchedules : canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);
   useEffect(() => {
     if (!id && !isPhone) void navigate({ href: "/reports/overview", replace: true });
@@ -66,7 +78,7 @@ export function ReportsLayout(): ReactElement {
   if (!canRead)
     return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
   const Heading = page ? "h2" : "h1";
-  const Content = id === "schedules" ? SchedulesPage : id === "costs" ? CostsPage : ReportPage;
+  const Content = (page && SPECIAL_PAGES[page.id]) ?? ReportPage;
   const location = page && {
     base: `/reports/${page.id}`,
     segments,

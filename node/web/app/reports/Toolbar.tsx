@@ -1,5 +1,5 @@
 import { Calendar, Globe, ListFilter } from "lucide-react";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 import { useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -15,20 +15,31 @@ import {
   Tag,
   TextField,
 } from "@/ui";
+import { isDate } from "@/workforce/calendar";
 import { formatPeriod } from "./format";
 import { CHANNELS, COMPARISONS, type Dimension, dimensionsOf, type Summary } from "./model";
 import { PERIODS, timeZones } from "./period";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
-export function Toolbar({ summary }: { summary?: Summary }) {
-  const { query, period, timeZone, go } = useReportUrl();
+interface ToolbarProps {
+  summary?: Summary;
+  /** The filters to offer. Defaults to the report's. */
+  dimensions?: readonly Dimension[];
+  /** Replaces the choice of a period to compare with. */
+  children?: ReactNode;
+}
+
+export function Toolbar({ summary, dimensions, children }: ToolbarProps) {
+  const { report, query, period, timeZone, go } = useReportUrl();
   const [isChoosingDates, setChoosingDates] = useState(false);
   return (
     <div className={styles.toolbar}>
       <MenuTrigger>
         <Button size="sm" icon={Calendar}>
-          {period === "custom" && summary ? formatPeriod(summary.current) : t(`reports.period.${period}`)}
+          {period === "custom" && isDate(query.from) && isDate(query.to)
+            ? formatPeriod(summary?.current ?? query)
+            : t(`reports.period.${period}`)}
         </Button>
         <Menu placement="bottom start">
           {PERIODS.map((id) => (
@@ -46,14 +57,16 @@ export function Toolbar({ summary }: { summary?: Summary }) {
           </MenuItem>
         </Menu>
       </MenuTrigger>
-      <Select
-        size="sm"
-        aria-label={t("reports.compare")}
-        items={COMPARISONS.map((id) => ({ id, label: t(`reports.compare.${id}`) }))}
-        value={query.compare ?? "previous"}
-        onChange={(compare) => go({ compare })}
-      />
-      <Filters summary={summary} />
+      {children ?? (
+        <Select
+          size="sm"
+          aria-label={t("reports.compare")}
+          items={COMPARISONS.map((id) => ({ id, label: t(`reports.compare.${id}`) }))}
+          value={query.compare ?? "previous"}
+          onChange={(compare) => go({ compare })}
+        />
+      )}
+      <Filters summary={summary} dimensions={dimensions ?? dimensionsOf(report)} />
       <Picker
         label={t("reports.timeZone")}
         items={timeZones(timeZone)}
@@ -102,8 +115,8 @@ function DatesDialog({ onClose }: { onClose: () => void }) {
   );
 }
 
-function Filters({ summary }: { summary?: Summary }) {
-  const { report, query, go } = useReportUrl();
+function Filters({ summary, dimensions }: { summary?: Summary; dimensions: readonly Dimension[] }) {
+  const { query, go } = useReportUrl();
   const directory = useDirectory().data;
   const named = (items: readonly { name: string }[] = []) => items.map(({ name }) => ({ key: name, label: name }));
   const known: Partial<Record<Dimension, { key: string; label: string }[]>> = {
@@ -114,7 +127,7 @@ function Filters({ summary }: { summary?: Summary }) {
     tag: named(useResources("tag").data),
     disposition: named(useResources("disposition").data),
   };
-  const items = dimensionsOf(report).flatMap((dimension) => {
+  const items = dimensions.flatMap((dimension) => {
     // The rows add what only history has, such as imported tags.
     const all = [...(known[dimension] ?? []), ...(summary?.by === dimension ? summary.rows : [])];
     const section = t(`reports.by.${dimension}`);
@@ -124,7 +137,7 @@ function Filters({ summary }: { summary?: Summary }) {
       section,
     }));
   });
-  const active = dimensionsOf(report).filter((dimension) => query[dimension] != null);
+  const active = dimensions.filter((dimension) => query[dimension] != null);
   const idOf = (dimension: Dimension) => `${dimension}:${query[dimension]}`;
   function select(id: string) {
     const colon = id.indexOf(":");

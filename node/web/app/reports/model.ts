@@ -17,6 +17,7 @@ export const REPORTS = [
   "tags",
   "sla",
   "satisfaction",
+  "quality",
   "bots",
   "business",
 ] as const satisfies ReportKind[];

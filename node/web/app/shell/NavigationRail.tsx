@@ -7,6 +7,12 @@ import styles from "./AppShell.module.css";
 import { useCommands } from "./commands";
 import { destinationsFor } from "./destinations";
 
+/** The tab bar of a phone scrolls if the user has many areas. */
+function reveal(link: HTMLElement | null) {
+  // `scrollIntoView` would also move the point that the Tab key starts from.
+  link?.parentElement?.scrollTo({ left: link.offsetLeft - innerWidth / 2 });
+}
+
 /** The links to the areas that the user may open: a rail on a desktop, and a tab bar on a phone. */
 export function NavigationRail() {
   const navigate = useNavigate();
@@ -30,6 +36,7 @@ export function NavigationRail() {
       {destinations.map(({ id, href, icon: Icon }) => (
         <Link
           key={id}
+          ref={id === current ? reveal : undefined}
           href={href}
           className={styles.destination}
           data-area={id}

@@ -1,8 +1,19 @@
 import type { Permission } from "@kaiwa/sdk";
-import { Activity, ChartColumn, Inbox, type LucideIcon, Search, Settings, Users, Zap } from "lucide-react";
+import {
+  Activity,
+  CalendarRange,
+  ChartColumn,
+  ClipboardCheck,
+  Inbox,
+  type LucideIcon,
+  Search,
+  Settings,
+  Users,
+  Zap,
+} from "lucide-react";
 
 export interface Destination {
-  id: "inbox" | "contacts" | "search" | "live" | "reports" | "automation" | "settings";
+  id: "inbox" | "contacts" | "search" | "live" | "reports" | "workforce" | "quality" | "automation" | "settings";
   href: string;
   icon: LucideIcon;
   /** The user needs one of these. */
@@ -42,6 +53,22 @@ const DESTINATIONS: Destination[] = [
     shortcut: "g r",
   },
   {
+    id: "workforce",
+    href: "/workforce",
+    icon: CalendarRange,
+    permissions: ["conversations:handle", "workforce:read", "workforce:manage"],
+    sections: ["workforce"],
+    shortcut: "g w",
+  },
+  {
+    id: "quality",
+    href: "/quality",
+    icon: ClipboardCheck,
+    permissions: ["conversations:handle", "quality:review", "quality:manage"],
+    sections: ["quality"],
+    shortcut: "g q",
+  },
+  {
     id: "automation",
     href: "/automation",
     icon: Zap,
@@ -77,7 +104,7 @@ export function homePath(granted: readonly Permission[]): string {
 
 /** Returns whether a path is a signed-in page of this application, as opposed to an API route. */
 export function isAppPath(path: string): boolean {
-  return /^\/(inbox|conversations|search|contacts|companies|live|reports|automation|settings|account)($|[/?#])/.test(
+  return /^\/(inbox|conversations|search|contacts|companies|live|reports|workforce|quality|automation|settings|account)($|[/?#])/.test(
     path,
   );
 }

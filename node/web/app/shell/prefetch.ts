@@ -6,14 +6,15 @@ const DELAY_MS = 3000;
  */
 export function prefetchChunks(): () => void {
   const controller = new AbortController();
-  const paths = document.querySelector<HTMLMetaElement>("meta[name=kaiwa-chunks]")?.content.split(" ") ?? [];
+  const list = document.querySelector<HTMLMetaElement>("meta[name=kaiwa-chunks]")?.content;
+  // A chunk that fails here is requested again when a screen needs it.
+  const download = (path: string) =>
+    fetch(path, { priority: "low", signal: controller.signal })
+      .then((response) => (response.ok ? response.text() : undefined))
+      .catch(() => undefined);
   const timer = setTimeout(async () => {
-    for (const path of paths) {
-      // A chunk that fails here is requested again when a screen needs it.
-      await fetch(path, { priority: "low", signal: controller.signal })
-        .then((response) => response.blob())
-        .catch(() => {});
-    }
+    if (!list) return;
+    for (const path of (await download(list))?.split(" ") ?? []) await download(path);
   }, DELAY_MS);
   return () => {
     clearTimeout(timer);

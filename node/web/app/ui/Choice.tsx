@@ -3,12 +3,11 @@ import { Check, Minus } from "lucide-react";
 import type { ReactNode } from "react";
 import * as Aria from "react-aria-components";
 import styles from "./Choice.module.css";
-import field from "./Field.module.css";
 import type { Styled } from "./types";
 
-type ChoiceProps<Props> = Styled<Omit<Props, "children">> & { children?: ReactNode; description?: ReactNode };
+export type ChoiceProps<Props> = Styled<Omit<Props, "children">> & { children?: ReactNode; description?: ReactNode };
 
-function Description({ children }: { children: ReactNode }) {
+export function Description({ children }: { children: ReactNode }) {
   return children ? (
     <Aria.Text slot="description" className={styles.description}>
       {children}
@@ -44,38 +43,5 @@ export function Switch({ children, description, className, ...props }: ChoicePro
       </Aria.SwitchButton>
       <Description>{description}</Description>
     </Aria.SwitchField>
-  );
-}
-
-export function RadioGroup({
-  label,
-  description,
-  className,
-  children,
-  ...props
-}: ChoiceProps<Aria.RadioGroupProps> & { label?: string }) {
-  return (
-    <Aria.RadioGroup {...props} className={clsx(field.field, className)}>
-      {label && <Aria.Label className={field.label}>{label}</Aria.Label>}
-      <div className={styles.radios}>{children}</div>
-      {description && (
-        <Aria.Text slot="description" className={field.description}>
-          {description}
-        </Aria.Text>
-      )}
-      <Aria.FieldError className={field.error} />
-    </Aria.RadioGroup>
-  );
-}
-
-export function Radio({ children, description, ...props }: ChoiceProps<Aria.RadioFieldProps>) {
-  return (
-    <Aria.RadioField {...props}>
-      <Aria.RadioButton className={styles.choice}>
-        <span className={clsx(styles.mark, styles.radio)} />
-        {children}
-      </Aria.RadioButton>
-      <Description>{description}</Description>
-    </Aria.RadioField>
   );
 }

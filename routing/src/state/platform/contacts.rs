@@ -82,6 +82,7 @@ fn validate_feedback(kind: &FeedbackKind) -> Result<(), Rejection> {
                 validate::length("survey answer", answer.len(), limits::SURVEY_COMMENT_MAX_BYTES)
             })
         }
+        FeedbackKind::Review(_) => Ok(()),
         FeedbackKind::Order { id, currency, .. } => {
             validate::name("order", id).and(validate::name("currency", currency))
         }

@@ -82,6 +82,7 @@ pub(crate) struct TenantRows {
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
+    pub records: super::records::RecordRows,
     pub archive: Arc<Catalog>,
     pub keys: Arc<Keys>,
     pub holds: Arc<BTreeMap<HoldTarget, Hold>>,

@@ -42,6 +42,10 @@ pub(super) const PERMISSIONS: &[(&str, &str)] = &[
     ("audit:read", "xx---"),
     ("events:read", "xx---"),
     ("campaigns:send", "xx---"),
+    ("workforce:read", "xxx-x"),
+    ("workforce:manage", "xxx--"),
+    ("quality:review", "xxx--"),
+    ("quality:manage", "xxx--"),
     ("workspace:own", "x----"),
 ];
 

@@ -61,7 +61,7 @@ export function Attachment({ file: { file, name, media_type, bytes, url: known }
   if (!Player || !url) return download;
   return (
     <>
-      <Player controls preload="metadata" src={url} aria-label={name} />
+      <Player className={styles.player} controls preload="metadata" src={url} aria-label={name} />
       {download}
     </>
   );

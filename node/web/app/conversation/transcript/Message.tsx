@@ -240,7 +240,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
     );
   const plain =
     content.kind === "file" ? (
-      <Attachment file={content} />
+      <Attachment file={content} plays={content.media_type.startsWith("audio/")} />
     ) : (
       <MessageBody
         body={"body" in content && !row.edits ? content.body : { text: excerptOf(row) }}

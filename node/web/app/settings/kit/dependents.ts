@@ -62,6 +62,7 @@ const REFERENCES = {
   macro: ACTIONS,
   report_schedule: { channel: (it) => it.mailbox, queue: (it) => it.queue, team: (it) => it.team },
   retention_rule: inQueues,
+  sampling_rule: { scorecard: (it) => it.scorecard },
   stream: { secret: (it) => [it.secret, it.client_key] },
   survey: { ...inQueues, campaign: (it) => it.delayed?.campaign },
   team: inQueues,

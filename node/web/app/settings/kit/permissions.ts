@@ -21,6 +21,8 @@ const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   report_schedule: ["settings:write", "reports:read"],
   retention_rule: ["data:erase"],
   role: ["members:write"],
+  sampling_rule: ["quality:manage"],
+  scorecard: ["quality:manage"],
   stream: WITH_DESTINATION,
   tag: ["content:write"],
   team: ["members:write"],

@@ -6,7 +6,7 @@ import { Checkbox, Select } from "@/ui";
 import styles from "./People.module.css";
 import { useRoles } from "./queries";
 
-const GROUPS = ["conversations", "contacts", "data", "settings", "access"] as const;
+const GROUPS = ["conversations", "contacts", "data", "workforce", "settings", "access"] as const;
 
 /** A record, so that a new permission without a group is a type error. */
 const GROUP_OF: Record<Permission, (typeof GROUPS)[number]> = {
@@ -23,6 +23,10 @@ const GROUP_OF: Record<Permission, (typeof GROUPS)[number]> = {
   "data:export": "data",
   "data:erase": "data",
   "events:read": "data",
+  "workforce:read": "workforce",
+  "workforce:manage": "workforce",
+  "quality:review": "workforce",
+  "quality:manage": "workforce",
   "settings:read": "settings",
   "content:write": "settings",
   "settings:write": "settings",

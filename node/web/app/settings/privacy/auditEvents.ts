@@ -2,7 +2,7 @@ import { isMessageKey, t } from "@/i18n";
 import { humanize } from "@/ui";
 import { roleName } from "../people/access";
 
-export const CATEGORIES = ["signIn", "access", "settings", "conversations", "data"] as const;
+export const CATEGORIES = ["signIn", "access", "settings", "conversations", "workforce", "data"] as const;
 
 /** A line of the audit log. The other fields depend on the action. */
 export interface AuditRecord extends Record<string, unknown> {

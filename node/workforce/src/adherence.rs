@@ -1,0 +1,18 @@
+//! Compares what agents did with their published shifts.
+//!
+//! Adherence asks whether agents worked at the scheduled times, and conformance whether they worked the scheduled amount.
+
+mod live;
+mod report;
+mod timeline;
+
+use engine::AppState;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+pub(crate) fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(live::live_adherence))
+        .routes(routes!(report::adherence_report))
+        .routes(routes!(report::adherence_intervals))
+}

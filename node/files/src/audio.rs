@@ -3,8 +3,12 @@
 //! Browsers record voice messages as WebM (Chromium), Ogg (Firefox) or fragmented MP4 (Safari). The signatures of WebM
 //! and MP4 say nothing about their tracks.
 
-/// The ID of a Matroska cluster. The track list precedes the first one.
-const CLUSTER: &[u8] = b"\x1f\x43\xb6\x75";
+// Matroska element IDs and values (RFC 9559).
+const SEGMENT: &[u8] = b"\x18\x53\x80\x67";
+const TRACKS: &[u8] = b"\x16\x54\xae\x6b";
+const TRACK_ENTRY: &[u8] = b"\xae";
+const TRACK_TYPE: &[u8] = b"\x83";
+const AUDIO_TRACK: &[u8] = b"\x02";
 
 /// Returns the audio media type of a file whose signature indicates `detected`, if its leading bytes declare only audio.
 pub(crate) fn audio_type(detected: &str, first: &[u8]) -> Option<&'static str> {
@@ -17,14 +21,41 @@ pub(crate) fn audio_type(detected: &str, first: &[u8]) -> Option<&'static str> {
     }
 }
 
-fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
-    bytes.windows(needle.len()).position(|window| window == needle)
+fn is_webm_audio(first: &[u8]) -> bool {
+    let mut types = elements(first, SEGMENT)
+        .flat_map(|segment| elements(segment, TRACKS))
+        .flat_map(|tracks| elements(tracks, TRACK_ENTRY))
+        .flat_map(|track| elements(track, TRACK_TYPE))
+        .peekable();
+    types.peek().is_some() && types.all(|kind| kind == AUDIO_TRACK)
 }
 
-fn is_webm_audio(first: &[u8]) -> bool {
-    let header = &first[..find(first, CLUSTER).unwrap_or(first.len())];
-    let has_any = |codecs: &[&str]| codecs.iter().any(|codec| find(header, codec.as_bytes()).is_some());
-    has_any(&["A_OPUS", "A_VORBIS"]) && !has_any(&["V_VP", "V_AV1", "V_MPEG", "V_MS/", "V_THEORA"])
+/// Returns the contents of the EBML elements (RFC 8794) with one ID. Stops at a truncated element.
+fn elements<'a>(mut bytes: &'a [u8], wanted: &'static [u8]) -> impl Iterator<Item = &'a [u8]> {
+    std::iter::from_fn(move || {
+        loop {
+            let (id, rest) = split_varint(bytes)?;
+            let (size, rest) = split_varint(rest)?;
+            // The segment spans the rest of the file, and a live recording does not state its size.
+            let length = if id == SEGMENT {
+                rest.len()
+            } else {
+                let marked = size.iter().fold(0_u64, |value, byte| (value << 8) | u64::from(*byte));
+                usize::try_from(marked ^ (1_u64 << (7 * size.len()))).ok()?
+            };
+            let (content, rest) = rest.split_at_checked(length)?;
+            bytes = rest;
+            if id == wanted {
+                return Some(content);
+            }
+        }
+    })
+}
+
+/// Splits off an EBML variable-size integer. Its first set bit marks its length, from 1 to 8 bytes.
+fn split_varint(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let first = bytes.first().filter(|first| **first != 0)?;
+    bytes.split_at_checked(first.leading_zeros() as usize + 1)
 }
 
 fn is_mp4_audio(first: &[u8]) -> bool {
@@ -77,12 +108,30 @@ mod tests {
         assert_eq!(audio_type("video/mp4", &[0; 32]), None);
     }
 
+    fn webm(track_types: &[u8]) -> Vec<u8> {
+        let wrap = |id: &[u8], content: &[u8]| [id, [0x40, content.len() as u8].as_slice(), content].concat();
+        let tracks = track_types
+            .iter()
+            .flat_map(|kind| wrap(TRACK_ENTRY, &wrap(TRACK_TYPE, &[*kind])));
+        // Chromium writes a seek index before the tracks. It contains the IDs of later elements, here a cluster's.
+        let index = wrap(b"\x11\x4d\x9b\x74", b"\x4d\xbb\x87\x53\xab\x84\x1f\x43\xb6\x75");
+        [
+            wrap(b"\x1a\x45\xdf\xa3", b"\x42\x82\x84webm"),
+            SEGMENT.to_vec(),
+            b"\x01\xff\xff\xff\xff\xff\xff\xff".to_vec(),
+            index,
+            wrap(TRACKS, &tracks.collect::<Vec<u8>>()),
+        ]
+        .concat()
+    }
+
     #[test]
-    fn only_the_header_of_webm_names_codecs() {
-        assert_eq!(
-            audio_type("video/webm", b"A_OPUS\x1f\x43\xb6\x75V_VP8"),
-            Some("audio/webm")
-        );
-        assert_eq!(audio_type("video/webm", b"A_OPUS V_VP8\x1f\x43\xb6\x75"), None);
+    fn webm_is_audio_only_if_all_tracks_are_known_to_be() {
+        assert_eq!(audio_type("video/webm", &webm(&[2])), Some("audio/webm"));
+        let video = webm(&[2, 1]);
+        for length in 0..=video.len() {
+            assert_eq!(audio_type("video/webm", &video[..length]), None);
+        }
+        assert_eq!(audio_type("video/webm", &[0; 32]), None);
     }
 }

@@ -13,7 +13,14 @@ const LINK_SCHEMES: [&str; 4] = ["https://", "http://", "mailto:", "tel:"];
 /// [`LINK_SCHEMES`] are reduced to their labels. Images whose URL `keeps_image` accepts are exempt.
 fn parse(markdown: &str, keeps_image: impl Fn(&str) -> bool) -> impl Iterator<Item = Event<'_>> {
     let mut kept_links = Vec::new();
-    Parser::new_ext(markdown, Options::ENABLE_STRIKETHROUGH).filter_map(move |event| match event {
+    let events = Parser::new_ext(markdown, Options::ENABLE_STRIKETHROUGH).into_offset_iter();
+    events.filter_map(move |(event, source)| match event {
+        Event::Start(Tag::Emphasis) | Event::End(TagEnd::Emphasis) if is_url_underscore(markdown, source.start) => {
+            Some(Event::Text("_".into()))
+        }
+        Event::Start(Tag::Strong) | Event::End(TagEnd::Strong) if is_url_underscore(markdown, source.start) => {
+            Some(Event::Text("__".into()))
+        }
         Event::Html(source) | Event::InlineHtml(source) => Some(Event::Text(source)),
         Event::Start(Tag::HtmlBlock) => Some(Event::Start(Tag::Paragraph)),
         Event::End(TagEnd::HtmlBlock) => Some(Event::End(TagEnd::Paragraph)),
@@ -32,6 +39,18 @@ fn parse(markdown: &str, keeps_image: impl Fn(&str) -> bool) -> impl Iterator<It
         Event::End(TagEnd::Link | TagEnd::Image) => kept_links.pop()?.then_some(event),
         _ => Some(event),
     })
+}
+
+/// Returns whether the byte at `offset` is an underscore in a bare URL, which CommonMark mistakes for emphasis.
+fn is_url_underscore(markdown: &str, offset: usize) -> bool {
+    let (before, after) = markdown.as_bytes().split_at(offset);
+    // The limit keeps parsing linear.
+    let recent = &before[offset.saturating_sub(512)..];
+    let mut words = recent.rsplit(|byte| !byte.is_ascii_graphic() || b")>`".contains(byte));
+    after.starts_with(b"_")
+        && words
+            .next()
+            .is_some_and(|word| word.windows(3).any(|part| part == b"://"))
 }
 
 /// Renders a message as an HTML fragment that contains no scripts, styles or remote content.
@@ -205,6 +224,14 @@ mod tests {
         assert_eq!(
             to_text(markdown),
             "Hi Ann,\n2 * 3 < 7\n\n3. Open your order (https://shop.example/1)\n  - Sign in\n4. Pay\n\nhelp@shop.example"
+        );
+    }
+
+    #[test]
+    fn underscores_in_a_bare_url_are_not_emphasis() {
+        assert_eq!(
+            to_text("_See_ https://a.example/_x_/__init__.py or __https://b.example__"),
+            "See https://a.example/_x_/__init__.py or https://b.example"
         );
     }
 

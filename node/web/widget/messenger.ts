@@ -71,12 +71,7 @@ export class Messenger {
   constructor(options: MessengerOptions) {
     const { signal, update } = this;
     this.options = options;
-    // The key does not name the customer, because a draft outlives signing in.
-    this.draft = new Draft(`${options.storageKey}:draft`, update);
-    if (this.draft.lostFiles.length) {
-      this.notice = t("composer.interrupted", { name: this.draft.lostFiles.join(", ") });
-      this.draft.update({});
-    }
+    this.draft = new Draft(`${options.storageKey}:draft`, update, (text) => this.notify(text));
     addStyles(this.root, base + shell + conversation);
     this.root.append(this.panel);
     addEventListener("focus", update, { signal });
@@ -149,7 +144,7 @@ export class Messenger {
   /** Disconnects, and removes what the next person at this browser must not see. */
   signOut(): void {
     this.disconnect("close");
-    this.draft.clear();
+    this.draft.signOut();
     discardUnsent(this.options.storageKey);
     this.notify();
   }

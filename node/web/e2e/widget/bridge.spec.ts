@@ -63,7 +63,7 @@ for (const [name, webView] of Object.entries(WEBVIEWS)) {
   });
 }
 
-test("the app is told about a refused token, and renews an expired one", async ({ workspace, page }) => {
+test("the app receives an error for a rejected token, and renews an expired one", async ({ workspace, page }) => {
   const { app, chat } = await launchApp(page, `${workspace.url}/chat?bridge`);
   const existing = await workspace.chat("Ann", "Hello");
   await app.send({ type: "identify", token: workspace.token("customer", "ann", { aud: "other" }) });

@@ -33,3 +33,21 @@ test("a customer opens a link in a plain reply, and unsafe links stay text", asy
   await expect(tab).toHaveTitle("Tracking");
   expect(await tab.evaluate(() => [window.opener, document.referrer])).toEqual([null, ""]);
 });
+
+test("a long message is sent whole or returned, but never cut", async ({ workspace, open }) => {
+  const { person, messages } = await workspace.chat("Ann Lee", "Here is the log");
+  const chat = new CustomerChat(await open(person));
+  const [long, tooLong] = ["word ".repeat(3000).trim(), "あ".repeat(15_000)];
+  for (const text of [long, tooLong]) await chat.send(text);
+  await chat.shows("This is too large to send.");
+  await expect(chat.input).toHaveValue(tooLong);
+  expect(await messages()).toEqual(["Here is the log", long]);
+});
+
+test("Japanese text ends a bare URL in a formatted reply", async ({ workspace, mia, open }) => {
+  const { id, person } = await workspace.chat("Ann Lee", "Hello");
+  await mia.send(await mia.accept(id), "詳細はhttps://a.example/faqを**必ず**ご覧ください。", "text/markdown");
+  const { transcript } = new CustomerChat(await open(person));
+  await expect(transcript.locator("strong")).toHaveText("必ず");
+  await expect(transcript.getByRole("link")).toHaveAttribute("href", "https://a.example/faq");
+});

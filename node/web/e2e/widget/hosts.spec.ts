@@ -128,7 +128,11 @@ for (const [name, site] of Object.entries(SITES)) {
       await isPresent(false);
       await chat.command("show");
       await isPresent(true);
-      await chat.launcher.click();
+      await page
+        .locator("body > h1")
+        .evaluate((heading) => heading.insertAdjacentHTML("afterend", '<a href="#kaiwa">Ask us</a>'));
+      await page.getByRole("link", { name: "Ask us" }).click();
+      await expect(chat.input).toBeVisible();
       await chat.command("language", "ja");
       await expect(widget).toHaveAttribute("lang", "ja");
       await chat.command("language");

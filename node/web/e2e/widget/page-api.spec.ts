@@ -75,6 +75,7 @@ test("the next person sees nothing of a customer who signed out or was replaced"
   await chat.command("identify", ann);
   await leaveTraces();
   await page.reload();
+  await expect(chat.firstMessage, "the site's session may have expired").toHaveValue("");
   await chat.command("identify", ann);
   await expect(chat.input).toHaveValue("A secret draft");
   await chat.command("identify", workspace.customer("bob", { origin }).token);
@@ -203,4 +204,28 @@ test("signing in keeps an unsent message, and customers are never mixed up", asy
   const tokens = [tokenOf("cleo", { exp: Math.floor(Date.now() / 1000) - 3600 }), tokenOf("bob")];
   await page.evaluate(([old, other]) => void window.kaiwa.push(["identify", old, async () => other], ["open"]), tokens);
   await chat.shows("Your session has expired.");
+});
+
+test("the API works on a page that has an element with the ID kaiwa", async ({ workspace, page, serve }) => {
+  const body = String(shopPage(workspace).body).replace("<h1>", '<h1 id="kaiwa">');
+  const chat = await CustomerChat.visit(page, await serve(() => ({ body })));
+  await chat.command("open");
+  await expect(chat.firstMessage).toBeVisible();
+});
+
+test("invalid attributes and an empty file do not prevent a chat", async ({ workspace, mia, page, serve }) => {
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
+  const logged: string[] = [];
+  page.on("console", (message) => logged.push(...(message.text().match(/(?<=ignored attribute ")\w+/) ?? [])));
+  await chat.command("attributes", { plan: "gold", coupon: "TEA" });
+  await chat.command("attributes", { coupon: null, nested: { a: 1 }, long: "茶".repeat(400) });
+  await chat.command("open");
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), page.locator("#file").click()]);
+  await chooser.setFiles({ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.alloc(0) });
+  await chat.shows("notes.txt is empty", "#banner");
+  await expect(page.locator("#attachments")).toBeEmpty();
+  await chat.start("Hello");
+  const { attributes = {} } = await mia.conversation(await mia.accept());
+  expect(["plan", "coupon", "nested", "long"].filter((name) => name in attributes)).toEqual(["plan"]);
+  expect(logged).toEqual(["nested", "long"]);
 });

@@ -155,7 +155,7 @@ test("a customer who left the site gets the reply as a push notification", async
   });
 });
 
-test("an administrator sets up push notifications, and is told about a wrong key", async ({ ada, open }) => {
+test("an administrator sets up push notifications, and sees an error for an invalid key", async ({ ada, open }) => {
   const page = await open(ada, "/settings/channels", { account: true });
   await page.getByRole("link", { name: /Push notifications/ }).click();
   const field = (name: string) => page.getByRole("textbox", { name });

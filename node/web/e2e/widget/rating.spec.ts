@@ -1,7 +1,13 @@
 import { expect, test } from "../support";
 import { CustomerChat, shopPage } from "../support/chat";
 
-test("the rating comment stops at the server's limit of 512 bytes", async ({ workspace, mia, sue, newPage, serve }) => {
+test("the rating comment stops at the server's limit of 2,000 bytes", async ({
+  workspace,
+  mia,
+  sue,
+  newPage,
+  serve,
+}) => {
   const page = await newPage();
   const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
   await chat.launcher.click();
@@ -14,20 +20,20 @@ test("the rating comment stops at the server's limit of 512 bytes", async ({ wor
   const input = page.locator("#comment");
 
   await test.step("pasted text is cut between characters", async () => {
-    await input.fill(`a${"🍵".repeat(200)}`);
-    await expect(input).toHaveValue(`a${"🍵".repeat(127)}`);
+    await input.fill(`a${"🍵".repeat(600)}`);
+    await expect(input).toHaveValue(`a${"🍵".repeat(499)}`);
   });
 
   await test.step("a composition is cut only when it ends", async () => {
-    await input.fill("茶".repeat(169));
+    await input.fill("茶".repeat(665));
     const session = await page.context().newCDPSession(page);
     await session.send("Input.imeSetComposition", { text: "ちゃいろ", selectionStart: 4, selectionEnd: 4 });
-    await expect(input).toHaveValue(`${"茶".repeat(169)}ちゃいろ`);
+    await expect(input).toHaveValue(`${"茶".repeat(665)}ちゃいろ`);
     await session.send("Input.insertText", { text: "茶色" });
-    await expect(input).toHaveValue("茶".repeat(170));
+    await expect(input).toHaveValue("茶".repeat(666));
   });
 
-  const comment = `${"茶".repeat(169)}ab茶`;
+  const comment = `${"茶".repeat(665)}ab茶`;
   await test.step("typing keeps the text after the caret", async () => {
     await page.keyboard.press("ArrowLeft");
     await page.keyboard.type("abcd");

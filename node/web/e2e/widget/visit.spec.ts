@@ -228,10 +228,15 @@ test("a visitor is served despite a closed shop, two tabs, navigation and a node
     await expect(agent.pane).toHaveCount(1);
     await expect(agent.pane).toContainText("Reply by");
     await agent.editor().fill("We are.");
-    await agent.page.evaluate(() => {
-      const { now } = Date;
-      Date.now = () => now() + 25 * 3_600_000;
-    });
+    // The application sets its clock by the server's pongs, so they must advance too.
+    await agent.page.evaluate((elapsed) => {
+      const [now, parse] = [Date.now, JSON.parse];
+      Date.now = () => now() + elapsed;
+      JSON.parse = (...input) => {
+        const value = parse(...input);
+        return value?.type === "pong" ? { ...value, at_ms: value.at_ms + elapsed } : value;
+      };
+    }, 25 * 3_600_000);
     // The composer checks the time every 30 seconds.
     await expect(agent.pane).toContainText("reply window has closed", { timeout: 45_000 });
     await expect(agent.button("Send")).toBeDisabled();

@@ -1,5 +1,6 @@
 import { type PendingCommand, readStored, upload, writeStored } from "@kaiwa/sdk";
 import type { ChatContext } from "../context";
+import { t } from "../i18n";
 
 /** A file that is staged, uploading or has failed. */
 export interface Attachment {
@@ -12,25 +13,47 @@ export interface Attachment {
   attempt?: { conversation: string; path: string };
 }
 
+interface StoredDraft extends Pick<Draft, "text" | "answers"> {
+  /** The names of the files that were unsent when the tab's previous page was left. */
+  lostFiles: string[];
+}
+
 /** What the customer has entered and the server has not accepted. The text and answers last as long as the tab. */
 export class Draft {
-  text: string;
+  text = "";
   /** The answers of the pre-chat form, by field name. */
-  answers: Record<string, string>;
+  answers: Record<string, string> = {};
   attachments: Attachment[] = [];
-  /** The names of the files that were unsent when the tab's previous page was left. */
-  readonly lostFiles: string[];
-  readonly #key: string;
+  readonly #visitorKey: string;
+  readonly #signedKey: string;
   readonly #onChange: () => void;
+  readonly #notify: (text: string) => void;
+  #key: string;
   #uploads = Promise.resolve();
 
-  constructor(key: string, onChange: () => void) {
-    const stored = readStored<Pick<Draft, "text" | "answers" | "lostFiles">>(key);
-    this.text = stored?.text ?? "";
-    this.answers = stored?.answers ?? {};
-    this.lostFiles = stored?.lostFiles ?? [];
-    this.#key = key;
+  constructor(key: string, onChange: () => void, notify: (text: string) => void) {
+    this.#key = this.#visitorKey = key;
+    this.#signedKey = `${key}:signed`;
     this.#onChange = onChange;
+    this.#notify = notify;
+    this.#restore();
+  }
+
+  /** Stores the draft where the next page finds it only after `identify`, because the site's session may have ended. */
+  signIn(): void {
+    if (this.#key === this.#signedKey) return;
+    writeStored(this.#key, null);
+    this.#key = this.#signedKey;
+    this.#restore();
+    this.update({});
+  }
+
+  #restore(): void {
+    const stored = readStored<StoredDraft>(this.#key);
+    if (!stored) return;
+    const text = [stored.text, this.text].filter(Boolean).join("\n");
+    this.update({ text, answers: { ...stored.answers, ...this.answers } });
+    if (stored.lostFiles?.length) this.#notify(t("composer.interrupted", { name: stored.lostFiles.join(", ") }));
   }
 
   get staged(): Attachment[] {
@@ -53,13 +76,19 @@ export class Draft {
     writeStored(outboxKey, null);
   }
 
-  clear(): void {
+  signOut(): void {
+    writeStored(this.#signedKey, null);
+    this.#key = this.#visitorKey;
     for (const attachment of this.attachments) this.remove(attachment);
     this.update({ text: "", answers: {} });
   }
 
   stage(files: Iterable<File>): Attachment[] {
-    const added = [...files].map((file) => ({ file, removal: new AbortController() }));
+    const added: Attachment[] = [];
+    for (const file of files) {
+      if (file.size) added.push({ file, removal: new AbortController() });
+      else this.#notify(t("composer.empty", { name: file.name }));
+    }
     this.update({ attachments: [...this.attachments, ...added] });
     return added;
   }

@@ -14,6 +14,7 @@ import {
 import { asElement } from "../../sdk/cobrowse/elements";
 import { AttributeFilter, FILLED } from "./attributes";
 import type { FieldWatcher } from "./fields";
+import { neighborsOf } from "./neighbors";
 import { CHOICES, OWN_ELEMENTS, type Regions } from "./regions";
 import { StyleFilter } from "./styles";
 import { maskText } from "./text";
@@ -196,7 +197,9 @@ export class EventFilter {
     if (node?.nodeType !== Node.TEXT_NODE || parent === "script") return "";
     if (parent === "style") return this.#styles.sheet(text);
     if (parent === "textarea") return text && FILLED;
-    return this.#regions.of(node) === "allowed" ? this.#fields.typed.redact(text) : maskText(text);
+    if (this.#regions.of(node) !== "allowed") return maskText(text);
+    const { typed } = this.#fields;
+    return typed.fragments.size && text.trim() ? typed.redactBetween(text, neighborsOf(node as Text)) : text;
   }
 
   #attributesOf(id: number, attributes: Record<string, unknown>): Record<string, string | null> {

@@ -22,6 +22,18 @@ test.each([
   expect(typed.occursIn(`/search?q=${encodeURIComponent(text)}`)).toBe(text !== expected);
 });
 
+test.each([
+  ["4000123", "", "4000 123, €18", "", "xxxx xxx, €18"],
+  ["40001", "4 0 0 0 ", "1", "###", "x"],
+  ["Wilhelm", "Dear Wil", "helm and ", "Bo", "xxxx and "],
+  ["山田", "", "山", "田", "＊"],
+  ["Ann", "Dear", "Ann", "", "xxx"],
+])("after typing %s, the middle of %s|%s|%s becomes %s", (input, before, text, after, expected) => {
+  const typed = new TypedText();
+  typed.add(input);
+  expect(typed.redactBetween(text, { before, after })).toBe(expected);
+});
+
 test("stored text can be read only with the session's key", async () => {
   const sealed = await seal(["山田"], Array(16).fill(1));
   expect(await unseal(sealed, Array(16).fill(1))).toEqual(["山田"]);

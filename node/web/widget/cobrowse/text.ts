@@ -2,6 +2,7 @@ const CJK = String.raw`\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}ー`
 const WIDE = new RegExp(String.raw`[${CJK}\p{Emoji_Presentation}\u3000-\u30ff\uff01-\uff60]`, "u");
 /** A run of East Asian characters, of digits, or of other letters. */
 const WORD = new RegExp(String.raw`[${CJK}]+|\p{N}+|(?:(?![${CJK}])[\p{L}\p{M}])+`, "gu");
+const GROUPED_DIGITS = /\d(?:[\s().-]*\d)+/g;
 
 /** Replaces each character with one of about the same width and direction, so that lines break in the same places. */
 export function maskText(text: string): string {
@@ -34,12 +35,23 @@ export class TypedText {
   /** Masks the words of `text` that repeat typed text. Latin words and numbers shorter than `minLength` are kept. */
   redact(text: string, minLength = 0): string {
     if (this.fragments.size === 0) return text;
-    return text.replace(WORD, (word) => {
-      const isWide = WIDE.test(word);
-      if (word.length < minLength && !isWide) return word;
-      const fragments = [...fragmentsOf(word), ...(isWide ? word : [])];
-      return fragments.some((fragment) => this.fragments.has(fragment)) ? maskText(word) : word;
-    });
+    return text.replace(WORD, (word) =>
+      (word.length >= minLength || WIDE.test(word)) && this.#has(word) ? maskText(word) : word,
+    );
+  }
+
+  /** Like `redact`, but also recognizes a word that continues in the adjacent text, and a number in any grouping. */
+  redactBetween(text: string, { before = "", after = "" } = {}): string {
+    const whole = before + text + after;
+    const isTyped = new Uint8Array(whole.length);
+    for (const { 0: match, index } of [...whole.matchAll(WORD), ...whole.matchAll(GROUPED_DIGITS)]) {
+      if (this.#has(match.replace(/[\s().-]/g, ""))) isTyped.fill(1, index, index + match.length);
+    }
+    return text.replace(WORD, (word, index) => (isTyped[before.length + index] ? maskText(word) : this.redact(word)));
+  }
+
+  #has(word: string): boolean {
+    return [...fragmentsOf(word), ...(WIDE.test(word) ? word : [])].some((fragment) => this.fragments.has(fragment));
   }
 
   /** Returns whether `text` repeats typed text, also if it is percent-encoded. */

@@ -17,6 +17,18 @@ function checkOneOf(kind: string, value: unknown, allowed: string[]): void {
   if (!allowed.includes(value as string)) throw new Error(`unknown ${kind} "${value}"; use ${allowed.join(", ")}`);
 }
 
+/** Leaves out what the server would reject, because one invalid attribute would prevent the chat from starting. */
+function setAttributes(target: Attributes, changes: Record<string, unknown>): void {
+  const fits = (text: unknown, bytes: number) => typeof text === "string" && new Blob([text]).size <= bytes;
+  for (const [name, value] of Object.entries(changes)) {
+    const isValid = typeof value === "boolean" || Number.isFinite(value) || fits(value, 1024);
+    delete target[name];
+    if (isValid && name && fits(name, 64)) target[name] = value as Attributes[string];
+    else if (value != null)
+      report(new Error(`ignored attribute "${name}": too long, or not a string, number or boolean`));
+  }
+}
+
 /** Runs the commands in `window.kaiwa`, and from then on each one as it is pushed. Failures go to the console. */
 export function installApi(widget: Widget): void {
   const page = window as unknown as { kaiwa: CommandQueue & unknown[][] };
@@ -41,7 +53,7 @@ export function installApi(widget: Widget): void {
       messenger.theme = theme;
       messenger.update();
     },
-    attributes: (attributes: Attributes) => Object.assign(widget.attributes, attributes),
+    attributes: (attributes: Attributes) => setAttributes(widget.attributes, attributes),
     cart(value: number) {
       widget.invitations.cart = value;
     },

@@ -7,7 +7,8 @@ declare const WIDGET_CHUNKS: string[];
 
 const { src, dataset } = document.currentScript as HTMLScriptElement;
 const page = window as { kaiwa?: CommandQueue };
-page.kaiwa ??= [];
+// An element with the ID `kaiwa` also appears as `window.kaiwa`.
+if (!page.kaiwa?.push) page.kaiwa = [];
 const queue = page.kaiwa;
 
 // Turbo and htmx run the script again on each navigation.

@@ -76,6 +76,7 @@ export class Widget {
     attachToPage(messenger, () => this.setLanguage(this.#language));
     const { signal } = messenger;
     addEventListener("hashchange", () => this.#followLink(), { signal });
+    addEventListener("click", (event) => this.#interceptLink(event), { capture: true, signal });
     addEventListener("storage", ({ key }) => key === this.#key && this.#followOtherTabs(), { signal });
     addEventListener("pageshow", ({ persisted }) => persisted && this.#followOtherTabs(), { signal });
   }
@@ -136,6 +137,7 @@ export class Widget {
       return;
     }
     messenger.disconnect("close");
+    messenger.draft.signIn();
     messenger.draft.recover(`${this.#key}:${subjectOf(this.store.read().token)}:outbox`);
     identity.identify(token, renew);
     this.#syncConnection();
@@ -243,6 +245,14 @@ export class Widget {
         .push()
         .then(({ mountPush }) => signal.aborted || mountPush(chat))
         .catch(report);
+  }
+
+  /** Routers such as Turbo follow a link to `#kaiwa` with `pushState`, which fires no `hashchange`. */
+  #interceptLink(event: Event): void {
+    const link = event.composedPath().find((target) => target instanceof HTMLAnchorElement);
+    if (link?.href !== `${location.href.split("#")[0]}#kaiwa`) return;
+    event.preventDefault();
+    this.setOpen(true);
   }
 
   /** Opens the panel if the URL ends in `#kaiwa` or `#kaiwa=CONVERSATION`, as that of a notification does. */

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "We're very busy. Please try again later.",
 
   "articles.heading": "Suggested articles",
+  "articles.search": "Search for articles",
+  "articles.none": "No articles found.",
   "articles.question": "Did this help?",
   "articles.helpful": "Glad to hear it.",
   "articles.unhelpful": "Sorry about that. Start a chat and we'll help you.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Drop files to attach them",
   "composer.remove": "Remove {name}",
   "composer.uploading": "Uploading {name}",
+  "composer.empty": "{name} is empty and can't be sent.",
   "composer.interrupted": "{name} was not sent. Please attach it again.",
 
   "voice.record": "Record a voice message",

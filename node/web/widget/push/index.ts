@@ -106,7 +106,7 @@ function offer(context: ChatContext, config: Schemas["WebPushConfig"]): void {
   void run(resume);
 }
 
-/** Ends this browser's notifications. With `http`, the server is told at once and can send replies by email instead. */
+/** Unsubscribes this browser. With `http`, also unregisters it, so that the server can email replies instead. */
 export async function endPush(storageKey: string, http?: RestClient): Promise<void> {
   const store = registrationStore(storageKey);
   const stored = store.read();

@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { h, memo, setChildren } from "../dom";
-import { language, t } from "../i18n";
-import { linkify } from "../links";
+import { addStyles, h, memo, setChildren } from "../dom";
+import { errorText, language, t } from "../i18n";
 import type { Attributes, Messenger } from "../messenger";
 import { report } from "../parts";
+import css from "../styles/articles.css?inline";
 
 type Article = Schemas["ArticleHit"];
 
@@ -13,17 +13,22 @@ const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
 
-/** Suggests help articles for the first message while the customer types it. */
+/** Searches help articles. While its field is empty, it suggests some for the first message that is being typed. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
-  const element = h("section", { id: "articles", className: "card", hidden: true, "aria-live": "polite" });
+  addStyles(messenger.root, css);
+  const update = (): void => searchSoon(question(), messenger.chat);
+  const field = h("input", { type: "search", maxLength: QUESTION_LENGTH_MAX, oninput: update });
+  const results = h("div", { "aria-live": "polite" });
+  const label = h("label", { className: "field" }, t("articles.search"), field);
+  const element = h("section", { id: "articles", className: "card" }, label, results);
   const heading = h("h3", {}, t("articles.heading"));
-  const question = () => messenger.draft.text.trim();
+  const question = (): string => field.value.trim() || messenger.draft.text.trim();
   // An article stays expanded while the customer types, and gets only one vote.
   const rendered = new Map<string, HTMLElement>();
   let unanswered = "";
   let timer: number | undefined;
 
-  function render({ name, title, text, language: lang }: Article) {
+  function render({ name, title, language: lang }: Article) {
     const voteButton = (helpful: boolean) => {
       const onclick = () => {
         messenger.chat?.http.json("POST", "/v1/articles/votes", { article: name, helpful }).catch(report);
@@ -40,19 +45,42 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
       voteButton(true),
       voteButton(false),
     );
-    return h("details", {}, h("summary", { lang }, title), h("p", { lang, dir: "auto" }, ...linkify(text)), vote);
+    const body = h("div", { className: "article", lang, dir: "auto" });
+    async function load() {
+      if (body.childElementCount) return;
+      const path = `/v1/articles/${encodeURIComponent(name)}/content?language=${lang}`;
+      try {
+        const [content, { renderArticle }] = await Promise.all([
+          messenger.chat?.http.json<Schemas["ArticleContent"]>("GET", path),
+          import("./article"),
+        ]);
+        if (content) body.replaceChildren(...renderArticle(content, messenger.url("/")));
+      } catch (error) {
+        body.replaceChildren(errorText(error));
+      }
+    }
+    return h("details", { ontoggle: load }, h("summary", { lang }, title), body, vote);
   }
 
   async function search(text: string) {
     const http = text && !signal.aborted ? messenger.chat?.http : undefined;
     const body = { text, language: language.replace(/-.*/, "") };
-    const result = await http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body).catch(report);
+    let notice = t("articles.none");
+    const result = await http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body).catch((error) => {
+      notice = errorText(error);
+      return report(error);
+    });
     if (text !== question()) return;
     const articles = result?.articles ?? [];
     if (result && !articles.length && text.length > GREETING_LENGTH_MAX) unanswered = text;
     for (const article of articles) if (!rendered.has(article.name)) rendered.set(article.name, render(article));
-    element.hidden = !articles.length;
-    setChildren(element, heading, ...articles.map(({ name }) => rendered.get(name)));
+    const isEmpty = !articles.length && Boolean(http && field.value.trim());
+    setChildren(
+      results,
+      articles.length > 0 && heading,
+      isEmpty && h("p", { className: "muted" }, notice),
+      ...articles.map(({ name }) => rendered.get(name)),
+    );
   }
 
   const searchSoon = memo((text: string, _chat: unknown) => {
@@ -63,7 +91,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   return {
     element,
-    update: () => searchSoon(question(), messenger.chat),
+    update,
     /** Returns the attribute that reports a question that no article has answered. */
     attributes: (): Attributes => (unanswered && unanswered.length <= QUESTION_LENGTH_MAX ? { unanswered } : {}),
   };

@@ -16,7 +16,6 @@ export function draftInput(messenger: Messenger, id: string) {
   const element = h("textarea", {
     id,
     rows: 1,
-    maxLength: 8000,
     placeholder: t("composer.placeholder"),
     enterKeyHint: "send",
   });

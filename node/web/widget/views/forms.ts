@@ -6,7 +6,7 @@ import { errorText, locale, t } from "../i18n";
 import type { Messenger } from "../messenger";
 
 /** The server refuses a longer rating comment. */
-const COMMENT_MAX_BYTES = 512;
+const COMMENT_MAX_BYTES = 2000;
 
 /** Creates a form that runs one `submit` at a time, and shows its failure as the error of `input`. */
 function requestForm(id: string, input: HTMLElement, submit: () => Promise<unknown>, ...children: Child[]) {

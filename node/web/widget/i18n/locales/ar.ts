@@ -36,6 +36,8 @@ export default {
   "availability.busy": "نحن مشغولون جدًا. يُرجى المحاولة لاحقًا.",
 
   "articles.heading": "مقالات مقترحة",
+  "articles.search": "ابحث في المقالات",
+  "articles.none": "لم يتم العثور على مقالات.",
   "articles.question": "هل كان هذا مفيدًا؟",
   "articles.helpful": "يسعدنا ذلك.",
   "articles.unhelpful": "نأسف لذلك. ابدأ دردشة وسنساعدك.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "أفلت الملفات لإرفاقها",
   "composer.remove": "إزالة {name}",
   "composer.uploading": "جارٍ رفع {name}",
+  "composer.empty": "الملف {name} فارغ ولا يمكن إرساله.",
   "composer.interrupted": "لم يُرسل {name}. يُرجى إرفاقه مجددًا.",
 
   "voice.record": "تسجيل رسالة صوتية",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Wir sind gerade ausgelastet. Bitte versuchen Sie es später erneut.",
 
   "articles.heading": "Passende Artikel",
+  "articles.search": "Artikel suchen",
+  "articles.none": "Keine Artikel gefunden.",
   "articles.question": "War das hilfreich?",
   "articles.helpful": "Das freut uns.",
   "articles.unhelpful": "Das tut uns leid. Starten Sie einen Chat, wir helfen gern.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Dateien zum Anhängen ablegen",
   "composer.remove": "{name} entfernen",
   "composer.uploading": "{name} wird hochgeladen",
+  "composer.empty": "{name} ist leer und kann nicht gesendet werden.",
   "composer.interrupted": "{name} wurde nicht gesendet. Bitte erneut anhängen.",
 
   "voice.record": "Sprachnachricht aufnehmen",

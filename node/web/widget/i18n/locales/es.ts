@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Tenemos muchas consultas. Inténtalo más tarde.",
 
   "articles.heading": "Artículos sugeridos",
+  "articles.search": "Buscar artículos",
+  "articles.none": "No se encontraron artículos.",
   "articles.question": "¿Te ha servido?",
   "articles.helpful": "Nos alegra saberlo.",
   "articles.unhelpful": "Lo sentimos. Inicia un chat y te ayudaremos.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Suelta archivos para adjuntarlos",
   "composer.remove": "Quitar {name}",
   "composer.uploading": "Subiendo {name}",
+  "composer.empty": "El archivo {name} está vacío y no se puede enviar.",
   "composer.interrupted": "No se envió {name}. Adjúntalo de nuevo.",
 
   "voice.record": "Grabar mensaje de voz",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Nous sommes très sollicités. Veuillez réessayer plus tard.",
 
   "articles.heading": "Articles suggérés",
+  "articles.search": "Rechercher des articles",
+  "articles.none": "Aucun article trouvé.",
   "articles.question": "Cet article vous a-t-il été utile\u00a0?",
   "articles.helpful": "Nous en sommes ravis.",
   "articles.unhelpful": "Nous en sommes désolés. Démarrez un chat pour obtenir de l’aide.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Déposez les fichiers à joindre",
   "composer.remove": "Retirer {name}",
   "composer.uploading": "Envoi de {name}",
+  "composer.empty": "Le fichier {name} est vide et ne peut pas être envoyé.",
   "composer.interrupted": "{name} n’a pas été envoyé. Veuillez le joindre à nouveau.",
 
   "voice.record": "Enregistrer un message vocal",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "יש כרגע עומס פניות. נסו שוב מאוחר יותר.",
 
   "articles.heading": "מאמרים מומלצים",
+  "articles.search": "חיפוש מאמרים",
+  "articles.none": "לא נמצאו מאמרים.",
   "articles.question": "האם זה עזר?",
   "articles.helpful": "שמחים לשמוע.",
   "articles.unhelpful": "מצטערים. התחילו צ׳אט ונשמח לעזור.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "גררו לכאן קבצים לצירוף",
   "composer.remove": "הסרת {name}",
   "composer.uploading": "{name} בהעלאה",
+  "composer.empty": "הקובץ {name} ריק ולא ניתן לשלוח אותו.",
   "composer.interrupted": "הקובץ {name} לא נשלח. צרפו אותו שוב.",
 
   "voice.record": "הקלטת הודעה קולית",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Abbiamo molte richieste. Riprova più tardi.",
 
   "articles.heading": "Articoli suggeriti",
+  "articles.search": "Cerca articoli",
+  "articles.none": "Nessun articolo trovato.",
   "articles.question": "Ti è stato utile?",
   "articles.helpful": "Ci fa piacere.",
   "articles.unhelpful": "Ci dispiace. Avvia una chat e ti aiuteremo.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Rilascia i file per allegarli",
   "composer.remove": "Rimuovi {name}",
   "composer.uploading": "Caricamento di {name}",
+  "composer.empty": "Il file {name} è vuoto e non può essere inviato.",
   "composer.interrupted": "{name} non è stato inviato. Allegalo di nuovo.",
 
   "voice.record": "Registra un messaggio vocale",

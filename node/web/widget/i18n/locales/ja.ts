@@ -36,6 +36,8 @@ export default {
   "availability.busy": "ただいま大変混み合っています。時間をおいてお試しください。",
 
   "articles.heading": "おすすめの記事",
+  "articles.search": "記事を検索",
+  "articles.none": "記事が見つかりませんでした。",
   "articles.question": "お役に立ちましたか？",
   "articles.helpful": "お役に立てて何よりです。",
   "articles.unhelpful": "申し訳ありません。チャットでお問い合わせください。",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "ファイルをドロップして添付",
   "composer.remove": "{name}を削除",
   "composer.uploading": "{name}をアップロード中",
+  "composer.empty": "{name}は空のファイルのため、送信できません。",
   "composer.interrupted": "{name}は送信されませんでした。もう一度添付してください。",
 
   "voice.record": "ボイスメッセージを録音",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "문의가 많습니다. 나중에 다시 시도해 주세요.",
 
   "articles.heading": "추천 도움말",
+  "articles.search": "문서 검색",
+  "articles.none": "문서를 찾을 수 없습니다.",
   "articles.question": "도움이 되었나요?",
   "articles.helpful": "도움이 되어 기쁩니다.",
   "articles.unhelpful": "죄송합니다. 채팅을 시작하시면 도와드리겠습니다.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "첨부할 파일을 놓으세요",
   "composer.remove": "{name} 삭제",
   "composer.uploading": "{name} 업로드 중",
+  "composer.empty": "{name} 파일이 비어 있어 보낼 수 없습니다.",
   "composer.interrupted": "{name} 파일을 보내지 못했습니다. 다시 첨부해 주세요.",
 
   "voice.record": "음성 메시지 녹음",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Het is erg druk. Probeer het later opnieuw.",
 
   "articles.heading": "Voorgestelde artikelen",
+  "articles.search": "Artikelen zoeken",
+  "articles.none": "Geen artikelen gevonden.",
   "articles.question": "Heeft dit geholpen?",
   "articles.helpful": "Fijn om te horen.",
   "articles.unhelpful": "Dat spijt ons. Start een chat, dan helpen we je.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Sleep bestanden hierheen",
   "composer.remove": "{name} verwijderen",
   "composer.uploading": "{name} uploaden",
+  "composer.empty": "{name} is leeg en kan niet worden verzonden.",
   "composer.interrupted": "{name} is niet verstuurd. Voeg het opnieuw bij.",
 
   "voice.record": "Spraakbericht opnemen",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Mamy teraz dużo zgłoszeń. Spróbuj później.",
 
   "articles.heading": "Sugerowane artykuły",
+  "articles.search": "Szukaj artykułów",
+  "articles.none": "Nie znaleziono artykułów.",
   "articles.question": "Czy to pomogło?",
   "articles.helpful": "Cieszymy się.",
   "articles.unhelpful": "Przykro nam. Rozpocznij czat, a pomożemy.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Upuść pliki, aby je załączyć",
   "composer.remove": "Usuń {name}",
   "composer.uploading": "Przesyłanie {name}",
+  "composer.empty": "Plik {name} jest pusty i nie można go wysłać.",
   "composer.interrupted": "Nie wysłano pliku {name}. Załącz go ponownie.",
 
   "voice.record": "Nagraj wiadomość głosową",

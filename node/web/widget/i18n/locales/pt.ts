@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Estamos com alta demanda. Tente mais tarde.",
 
   "articles.heading": "Artigos sugeridos",
+  "articles.search": "Pesquisar artigos",
+  "articles.none": "Nenhum artigo encontrado.",
   "articles.question": "Isso ajudou?",
   "articles.helpful": "Que bom!",
   "articles.unhelpful": "Sentimos muito. Inicie um chat e vamos ajudar.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Solte arquivos para anexar",
   "composer.remove": "Remover {name}",
   "composer.uploading": "Enviando {name}",
+  "composer.empty": "O arquivo {name} está vazio e não pode ser enviado.",
   "composer.interrupted": "{name} não foi enviado. Anexe novamente.",
 
   "voice.record": "Gravar mensagem de voz",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "Şu anda çok yoğunuz. Lütfen daha sonra deneyin.",
 
   "articles.heading": "Önerilen makaleler",
+  "articles.search": "Makale ara",
+  "articles.none": "Makale bulunamadı.",
   "articles.question": "Bu yardımcı oldu mu?",
   "articles.helpful": "Buna sevindik.",
   "articles.unhelpful": "Üzgünüz. Sohbet başlatın, yardımcı olalım.",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "Eklemek için dosyaları bırakın",
   "composer.remove": "{name} dosyasını kaldır",
   "composer.uploading": "{name} yükleniyor",
+  "composer.empty": "{name} boş olduğu için gönderilemiyor.",
   "composer.interrupted": "{name} gönderilmedi. Lütfen tekrar ekleyin.",
 
   "voice.record": "Sesli mesaj kaydet",

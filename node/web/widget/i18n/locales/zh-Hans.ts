@@ -36,6 +36,8 @@ export default {
   "availability.busy": "当前咨询较多，请稍后再试。",
 
   "articles.heading": "推荐文章",
+  "articles.search": "搜索文章",
+  "articles.none": "未找到文章。",
   "articles.question": "是否有帮助？",
   "articles.helpful": "很高兴能帮到您。",
   "articles.unhelpful": "很抱歉。请开始聊天，我们来帮您。",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "拖放文件以添加",
   "composer.remove": "移除 {name}",
   "composer.uploading": "正在上传 {name}",
+  "composer.empty": "{name} 是空文件，无法发送。",
   "composer.interrupted": "{name} 未发送，请重新添加。",
 
   "voice.record": "录制语音消息",

@@ -36,6 +36,8 @@ export default {
   "availability.busy": "目前客服忙碌中，請稍後再試。",
 
   "articles.heading": "推薦文章",
+  "articles.search": "搜尋文章",
+  "articles.none": "找不到文章。",
   "articles.question": "是否有幫助？",
   "articles.helpful": "很高興能幫上忙。",
   "articles.unhelpful": "很抱歉。請開始聊天，我們會協助您。",
@@ -83,6 +85,7 @@ export default {
   "composer.drop": "拖放檔案以附加",
   "composer.remove": "移除 {name}",
   "composer.uploading": "正在上傳 {name}",
+  "composer.empty": "{name} 是空白檔案，無法傳送。",
   "composer.interrupted": "{name} 未傳送，請重新附加。",
 
   "voice.record": "錄製語音訊息",

@@ -26,6 +26,7 @@ mod messages;
 mod modes;
 mod plan;
 mod report;
+mod retrieval;
 mod run;
 mod scenario;
 mod search;
@@ -73,6 +74,9 @@ enum Command {
     /// Measure forecasts, staffing plans and schedules against their baselines
     #[command(subcommand)]
     Plan(plan::PlanCommand),
+    /// Measure the accuracy and the cost of article search
+    #[command(subcommand)]
+    Retrieval(retrieval::RetrievalCommand),
 }
 
 fn main() -> ExitCode {
@@ -89,6 +93,7 @@ fn main() -> ExitCode {
         Command::Mode(mode) => modes::run(&mode),
         Command::Sim(args) => sim::run(&args).map(code),
         Command::Plan(command) => plan::run(&command).map(code),
+        Command::Retrieval(command) => retrieval::run(&command).map(code),
     };
     match ended {
         Ok(code) => code,

@@ -114,10 +114,13 @@ RULES = [
     "no queue is named",
     "no campaign is named",
     "the adjustment from",
+    "expected up to 100 conversation IDs",
+    "expected the `next_cursor` of a page",
+    "drafts of bots",
 ]
 
 # Resources and planning settings have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|workforce/(settings|agents))"
+RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|ai-agents/try|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 # Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The
@@ -181,8 +184,8 @@ def configuration(node, tenant):
         node.run("tenant", "load", file)
         own = next(each["id"] for each in node.ask("GET", "/v1/admin/tenants")["tenants"] if each["name"] == f"spare-{number}")
         text += f'[[operations]]\ninclude-name = "{operation}"\nparameters = {{ "path.tenant" = "{own}", "query.confirm" = "spare-{number}" }}\n'
-    # An import reports invalid lines in a successful response.
-    text += '[[operations]]\ninclude-path-regex = "/import/conversations$"\ngeneration.mode = "positive"\n'
+    # An import reports invalid lines, and a connection invalid frames, in a successful response.
+    text += '[[operations]]\ninclude-path-regex = "/import/conversations$|^/v1/connections"\ngeneration.mode = "positive"\n'
     return text
 
 

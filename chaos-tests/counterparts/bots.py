@@ -8,6 +8,7 @@ Requires standardwebhooks and mcp (the official MCP client) from PyPI.
 
 import asyncio
 import base64
+import datetime
 import json
 import os
 import re
@@ -17,6 +18,7 @@ import sys
 import threading
 import time
 import urllib.request
+import zoneinfo
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from cluster import RICH, sample_account, until
@@ -25,6 +27,9 @@ from story import run
 
 PAGE = (ROOT / "docs/administrators/bots.md").read_text()
 FLOWS = ["answers", "opening hours", "order status", "lead", "satisfaction"]
+HANDOFF = "I'll pass you to a colleague."
+# A zone in which the date differs from that in UTC.
+TIME_ZONE = "Pacific/Kiritimati" if time.gmtime().tm_hour >= 11 else "Pacific/Pago_Pago"
 BOT = """
 [[queue]]
 name = "{name}"
@@ -63,6 +68,16 @@ weekly = { DAY = "09:00-10:00" }
 [[queue]]
 name = "closed"
 calendar = "later"
+[[queue]]
+name = "front"
+[[queue]]
+name = "sales"
+[[queue]]
+name = "bookings"
+[[agent]]
+name = "ben"
+queues = ["bookings"]
+channels = { web_chat = { concurrent_max = 5 } }
 [[agent]]
 name = "sue"
 role = "supervisor"
@@ -118,9 +133,9 @@ class Bots:
         bots = {name: f'flow = "{name}"' for name in FLOWS}
         bots |= {"impatient": 'flow = "lead"\nclose_after = "1s"', "puppet": f'url = "{shop}"\nsecret = "robo"'}
         made = [BOT.format(name=name, more=more, people="closed" if name == "opening hours" else "support") for name, more in bots.items()]
-        made += [RULE.format(name=name) for name in [*bots, "front", "connected"]]
+        made += [RULE.format(name=name) for name in [*bots, "front", "connected", "closed", "sales", "bookings"]]
         made.append(sample_account("telegram", bot_token="1:token", webhook_secret="the-gateway-secret", api_url=shop))
-        return printed + shipped.replace("https://shop.example", shop).replace('"…"', '"sesame"') + "".join(made) + OTHERS
+        return printed + shipped.replace("https://shop.example", shop).replace('"…"', '"sesame"') + "".join(made) + OTHERS + f'[routing]\ntime_zone = "{TIME_ZONE}"\n'
 
     def start(self, _):
         (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.S)
@@ -135,8 +150,8 @@ class Bots:
             self.process.wait()
 
 
-def admin(cluster, path):
-    return cluster.up[0].ask("GET", f"/v1/admin/tenants/{cluster.tenant}/{path}")
+def admin(cluster, path, body=None):
+    return cluster.up[0].ask("POST" if body else "GET", f"/v1/admin/tenants/{cluster.tenant}/{path}", body)
 
 
 class Chat:
@@ -179,6 +194,7 @@ class Chat:
 
 def by_webhook(cluster, bots, say):
     chat = Chat(cluster, "front", "forgot pasword").hears("choose Reset")
+    robo = chat.view()["agent"]
     bots.stop()
     chat.says("送料はいくらですか")
     bots.start(cluster)
@@ -188,12 +204,12 @@ def by_webhook(cluster, bots, say):
     assert cluster.accept() == chat.id
     asyncio.run(assistants(cluster, chat))
     say("an MCP client searches and drafts with its user's permissions, and sends only with --allow-send")
-    cluster.ask("POST", f"{chat.path}/transfer", {"to": {"kind": "queue", "queue": cluster.queues["front"]}})
+    cluster.ask("POST", f"{chat.path}/transfer", {"to": {"kind": "agent", "agent": robo}})
     cluster.ask("POST", "/v1/me/sign-out", {})
     chat.hears("What can I help you with?")
     bots.stop()
     cluster.load(bots.resources(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
-    chat.says("refund pls").comes_to("support")
+    chat.says("refund pls").hears(HANDOFF).comes_to("support")
     assert "did not respond within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
     say("after a transfer back to the bot, the bot stays down and the conversation is handed off at the timeout")
 
@@ -203,7 +219,7 @@ def by_webhook(cluster, bots, say):
     for answer, why in [*wrong, ([], "cannot be parsed"), ({"say": [""]}, "empty message"), ({"choices": ["a"]}, "without `say`")]:
         chat = Chat(cluster, "puppet", json.dumps(answer))
         chat.comes_to("support")
-        assert why in chat.texts("note")[0] and not chat.texts(), chat.texts("note")
+        assert why in chat.texts("note")[0] and chat.texts() == [HANDOFF], chat.texts("note")
     say("an invalid bot response causes a handoff with a note that explains the error")
 
 
@@ -251,7 +267,9 @@ def flows(cluster, say):
     Chat(cluster, "answers", "おはようございます！").hears("ご用件").says("領収書がほしい").hears("解決しましたか").says("１").ends()
     until("the article vote is counted", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
     wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")
-    assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
+    year = time.gmtime().tm_year
+    gaps = admin(cluster, f"reports/content-gaps?from={year - 1}-01-01&to={year + 1}-01-01")["gaps"]
+    assert [(gap["questions"], len(gap["conversations"])) for gap in gaps] == [(["Is the wool organic?"], 1)], gaps
     assert cluster.ask("GET", f"{wool.path}/call", token=wool.token)["ice_servers"] == [], "a chat with a bot must not receive ICE servers"
     wool.says("ann@example.org").comes_to("support")
     cluster.ask("POST", f"{wool.path}/override", {"change": {"move": cluster.queues["answers"]}}, cluster.sue)
@@ -266,6 +284,40 @@ def flows(cluster, say):
     assert Chat(cluster, "satisfaction", "Thanks").hears("How satisfied").says("2").hears("better").says("Be faster").ends()["rating"] == 2
     Chat(cluster, "impatient", "Hello").hears("company").ends()
     say("flows answer from articles, take a message after hours, ask for a rating and close idle chats")
+
+
+def publishing(cluster, say):
+    def publish(farewell, **settings):
+        steps = [{"say": {"en": "Which day?"}, "ask": {"save_to": "day", "type": "date"}}, {"say": {"en": farewell}, "end": {}}]
+        bot = {"flow": "booker", "queues": [cluster.queues["bookings"], cluster.queues["closed"]], **settings}
+        return admin(cluster, "bots/booker/publish", {"bot": bot, "flow": {"steps": steps}})["live"]
+
+    def reaches_ben(chat):
+        until("a human agent is offered the chat", lambda: chat.id in [one["conversation"] for one in cluster.ask("GET", "/v1/me", token=ben)["conversations"]])
+
+    def tomorrow():
+        return str(datetime.datetime.now(zoneinfo.ZoneInfo(TIME_ZONE)).date() + datetime.timedelta(days=1))
+
+    Chat(cluster, "sales", "Hello").hears("email address")
+    ben = cluster.token("agent", "ben")
+    with cluster.connection(ben):
+        cluster.ask("POST", "/v1/me/sign-in", {}, ben)
+        assert publish("Booked.")
+        first, impatient, night = (Chat(cluster, queue, "Hello").hears("Which day?") for queue in ["bookings", "bookings", "closed"])
+        reaches_ben(impatient.says("Can I talk to someone instead?").hears(HANDOFF))
+        assert impatient.view()["attributes"]["staff.handoff_reason"] == "requested"
+        assert night.says("a human, please").hears("during business hours").view()["phase"] == "waiting"
+        say("a published bot answers before an available agent and in a closed queue, and hands off on request")
+
+        assert publish("See you then.")
+        second = Chat(cluster, "bookings", "Hello").hears("Which day?")
+        assert not publish("Unused.", enabled=False)
+        reaches_ben(Chat(cluster, "bookings", "Hello"))
+        before = tomorrow()
+        assert first.says("tomorrow, please").hears("Booked.").ends()["attributes"]["day"] in (before, tomorrow())
+        second.says("Monday").hears("See you then.").ends()
+        cluster.ask("POST", "/v1/me/sign-out", {}, ben)
+    say("conversations finish with their version of the flow after the bot is republished and unpublished")
 
 
 def by_messenger(cluster, say):
@@ -309,8 +361,8 @@ def failures(cluster, bots, say):
         process.wait()
     for node in cluster.nodes:
         cluster.start(node)
-    lead.says("about 40").hears("like to start").says("Within three months").hears("email").says("ann@acme.example")
-    assert lead.comes_to("support") == {"to": "lead", "staff.language": "en", "company": "Acme", "seats": 40, "start": "soon", "email": "ann@acme.example", "staff.qualified": True}
+    lead.says("about forty").hears("like to start").says("in the next 3 months").hears("email").says("ann@acme.example")
+    assert lead.comes_to("support") == {"to": "lead", "staff.language": "en", "company": "Acme", "seats": 40, "start": "soon", "email": "ann@acme.example", "staff.qualified": True, "staff.handoff_reason": "planned"}
     say("a waiting flow resumes at the same step and version after an edit and a restart of all nodes")
 
 
@@ -320,6 +372,7 @@ def story(cluster, bots, say):
     by_webhook(cluster, bots, say)
     left = connected(cluster)
     flows(cluster, say)
+    publishing(cluster, say)
     by_messenger(cluster, say)
     left.comes_to("support")
     reasons = [one["content"].get("reason") for one in cluster.ask("GET", f"{left.path}/entries", token=cluster.sue)["entries"]]

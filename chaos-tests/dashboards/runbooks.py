@@ -26,7 +26,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -455,6 +455,37 @@ def effects_skipped(cluster):
         cluster.nodes[0].ask("DELETE", f"{resources}/{resource}")
 
 
+class ToolCallingModel(BaseHTTPRequestHandler):
+    """A language model that always calls the tool `walk`."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response_only(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"choices": [{"message": {"content": '{"action": "call", "name": "walk"}'}}]}).encode())
+
+
+def ai_tool_unreachable(cluster):
+    node, tenant = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}"
+    with ThreadingHTTPServer(("127.0.0.1", 0), ToolCallingModel) as model:
+        threading.Thread(target=model.serve_forever, daemon=True).start()
+        node.ask("PUT", f"{tenant}/resources/llm_provider/tools", {"url": f"http://127.0.0.1:{model.server_port}", "model": "scripted"})
+        node.ask("PUT", f"{tenant}/resources/ai_tool/walk", {"description": "Fails.", "approval": "read_only", "http": {"url": "'http://127.0.0.1:9/'"}})
+        for _ in range(10):
+            node.ask("POST", f"{tenant}/ai-agents/try", {"agent": {"llm_provider": "tools", "tools": ["walk"]}, "test": {"question": "Where is my order?"}})
+        model.shutdown()
+    yield
+    for resource in ("ai_tool/walk", "llm_provider/tools"):
+        node.ask("DELETE", f"{tenant}/resources/{resource}")
+
+
+def embedding_model_missing(cluster):
+    cluster.nodes[2].restart(KAIWA_EMBEDDINGS__MODEL=f"{cluster.folder}/missing-model")
+    yield
+    assert "the embedding model is unavailable" in (cluster.folder / "node-3.log").read_text()
+    cluster.nodes[2].restart()
+
+
 def requests_failing(cluster):
     customer = cluster.token("customer", "cleo")
     for node in cluster.nodes[:1] + cluster.nodes[2:]:
@@ -495,6 +526,98 @@ def clients_cut_off(cluster):
     for line in lines:
         line.close()
     cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
+
+
+class HttpConnection:
+    """A client that uses the HTTP transports. It reads only when `poll` is called."""
+
+    def __init__(self, cluster, token):
+        self.cluster, self.offset = cluster, 0
+        hello = {"v": 1, "type": "hello", "token": token, "instance": secrets.randbits(48)}
+        _, batch = cluster.call("POST", "/v1/connections", "", hello)
+        assert batch["frames"][0]["type"] == "welcome", batch
+        self.id, self.cursor = batch["connection"], batch["cursor"]
+
+    def send(self, *frames, close=False):
+        body = {"connection": self.id, "offset": self.offset, "frames": [{"v": 1} | frame for frame in frames], "close": close}
+        if self.cluster.call("POST", "/v1/connections/send", "", body)[0] == 200:
+            self.offset += len(frames)
+
+    def poll(self):
+        _, batch = self.cluster.call("POST", "/v1/connections/receive", "", {"connection": self.id, "cursor": self.cursor, "wait": False})
+        self.cursor = batch.get("cursor", self.cursor)
+        return batch.get("frames", [])
+
+    def follow(self, conversation):
+        self.send({"type": "follow", "conversation": conversation, "cursor": 0})
+        assert until(lambda: any(frame["type"] == "entry" for frame in self.poll()), 10, 0.1) is not None, "no transcript arrived"
+
+
+@contextmanager
+def repeating(action):
+    """Calls `action` once a second in the background."""
+    stopped = threading.Event()
+
+    def repeat():
+        while not stopped.wait(1):
+            action()
+
+    thread = threading.Thread(target=repeat, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
+
+
+def websockets_blocked(cluster):
+    tokens = [cluster.token("customer", f"proxied-{number}") for number in range(12)]
+    clients = [HttpConnection(cluster, token) for token in tokens]
+    with repeating(lambda: [client.send({"type": "ping"}) for client in clients]):
+        yield
+    for client in clients:
+        client.send(close=True)
+
+
+def polling_in_a_loop(cluster):
+    token = cluster.token("customer", "impatient")
+
+    def flood():
+        client = HttpConnection(cluster, token)
+        for _ in range(20):
+            client.poll()
+
+    # A debug build on a busy machine cannot reach the limit of 500 requests per second.
+    fail(cluster, "gateway::fallback_limit", "return")
+    with repeating(flood):
+        yield
+    fail(cluster, "gateway::fallback_limit", "off")
+
+
+def cobrowsing_agent_behind(cluster):
+    agent, customer = cluster.token("agent", "you"), cluster.token("customer", "visitor-sharing")
+    cluster.call("POST", "/v1/me/sign-in", agent, {})
+    conversation = begin(cluster, customer)
+
+    def offers():
+        return [offer for offer in cluster.call("GET", "/v1/me", agent)[1]["conversations"] if offer["conversation"] == conversation]
+
+    assert until(offers, 20) is not None, "the conversation was not offered"
+    cluster.call("POST", f"/v1/conversations/{conversation}/offer/accept", agent, {"epoch": offers()[0]["epoch"]})
+    viewer, sharer = HttpConnection(cluster, agent), HttpConnection(cluster, customer)
+    for client in (viewer, sharer):
+        client.follow(conversation)
+
+    def share():
+        sharer.send(*[{"type": "signal", "conversation": conversation, "signal": "x" * 16_000}] * 20)
+        viewer.send({"type": "ping"})
+        viewer.poll()
+
+    with repeating(share):
+        yield
+    cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
+    cluster.call("POST", "/v1/me/sign-out", agent, {})
 
 
 def decisions_slow(cluster):
@@ -782,7 +905,9 @@ def slas_breached(cluster):
     node.ask("PUT", path, policy | {"slas": [{"name": "Impossible", "first_response_ms": 1}]})
     for number in range(12):
         token = cluster.token("customer", f"impatient-{number}")
-        conversation = cluster.call("POST", "/v1/conversations", token, {"channel": "web_chat"})[1]["receipt"]["conversation"]
+        status, started = cluster.call("POST", "/v1/conversations", token, {"channel": "web_chat"})
+        assert status == 200, started
+        conversation = started["receipt"]["conversation"]
         # Prometheus must have seen the counter before it can see an increase.
         assert until(lambda: cluster.asked("kaiwa_sla_results_total"), 30) is not None, "no breach was counted"
         cluster.call("POST", f"/v1/conversations/{conversation}/close", token, {})
@@ -798,7 +923,8 @@ def rule_fails(cluster):
     token = cluster.token("customer", "automated")
     conversation = cluster.call("POST", "/v1/conversations", token, {"channel": "web_chat"})[1]["receipt"]["conversation"]
     for _ in range(15):
-        cluster.call("POST", f"/v1/conversations/{conversation}/messages", token, {"body": {"text": "Hello"}})
+        status, sent = cluster.call("POST", f"/v1/conversations/{conversation}/messages", token, {"body": {"text": "Hello"}})
+        assert status == 200, sent
     yield
     assert "field_missing" in json.dumps(node.ask("GET", f"{tenant}/automation/stats")), "the statistics do not explain the failure"
     node.ask("PUT", f"{tenant}/resources/automation_rule/broken", rule | {"enabled": False})
@@ -904,7 +1030,12 @@ WALKS = {
     "KaiwaEffectsSkipped": effects_skipped,
     "KaiwaVersionMismatch": build_differs,
     "KaiwaRequestsFailing": requests_failing,
+    "KaiwaAiToolsFailing": ai_tool_unreachable,
+    "KaiwaEmbeddingModelDown": embedding_model_missing,
     "KaiwaSlowConsumers": clients_cut_off,
+    "KaiwaWebSocketsBlocked": websockets_blocked,
+    "KaiwaFallbackRequestsRejected": polling_in_a_loop,
+    "KaiwaSignalsDropped": cobrowsing_agent_behind,
     "KaiwaRoutingLatencyHigh": decisions_slow,
     "KaiwaMailboxFailing": mailbox_unreachable,
     "KaiwaChannelFailing": xmpp_unreachable,

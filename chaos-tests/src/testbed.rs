@@ -169,7 +169,7 @@ impl Testbed {
         };
         let sealing = options.archive.map(|_| archive::node_settings(bucket.as_ref()));
         let local = LocalOptions {
-            log: "info,openraft=warn,chunked_wal=warn,raft_log=warn".to_owned(),
+            log: "info,openraft=warn,chunked_wal=warn,raft_log=warn,rmcp=off".to_owned(),
             more: world::READS_ALL.to_owned() + &sealing.unwrap_or_default(),
             places,
             ..LocalOptions::new(world::kaiwa(), &options.folder, nodes.into())

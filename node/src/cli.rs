@@ -21,6 +21,7 @@ mod export;
 mod feed;
 mod import;
 mod mcp;
+mod model;
 mod plan;
 mod policy;
 mod practice;
@@ -150,6 +151,9 @@ enum Command {
     /// With the embedded engine, each node has its own index, and this rebuilds the one of the node that it connects
     /// to. The rebuild continues if the command is interrupted or the node restarts.
     Reindex(reindex::ReindexArgs),
+    /// Manage the embedding models for semantic search
+    #[command(subcommand)]
+    Model(model::ModelCommand),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -308,6 +312,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Practice(args) => practice::run(args),
         Command::Explain(args) => block_on(explain::run(&args))?,
         Command::Reindex(args) => block_on(reindex::run(&args))?,
+        Command::Model(command) => block_on(model::run(command))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "kaiwa", &mut script);

@@ -37,17 +37,20 @@ conditions.all = [{ field = "attribute.topic", operator = "is", values = ["deliv
 name = "aiko"
 queues = ["first"]
 channels = { web_chat = { concurrent_max = 5 } }
+disconnect_grace = "10m"
 
 [[agent]]
 name = "bert"
 queues = ["second"]
 channels = { web_chat = { concurrent_max = 5 } }
+disconnect_grace = "10m"
 
 [[agent]]
 name = "sue"
 queues = []
 role = "supervisor"
 channels = { web_chat = { concurrent_max = 5 } }
+disconnect_grace = "10m"
 "#;
 
 const ROLES: [(Role, &str); 4] = [

@@ -135,7 +135,8 @@ async fn node_recovers_from_file_descriptor_exhaustion() {
     write_many(&mut wire, cluster.admin_key(), 1).await;
     allowed(4);
     write_many(&mut wire, cluster.admin_key(), 300).await;
-    let until = Instant::now() + TIMEOUT;
+    // The snapshot is due after 100 changes of settings, which take over a minute on a busy machine.
+    let until = Instant::now() + 4 * TIMEOUT;
     while !fs::read_to_string(cluster.log_file(1))
         .unwrap()
         .contains("the replica is closed")

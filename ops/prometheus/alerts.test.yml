@@ -611,3 +611,69 @@ tests:
             exp_annotations:
               summary: The last backup failed, or none has succeeded for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackupfailing
+
+  - name: widespread transport problems fire alerts, but a few clients on poor networks do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_connections{job="a", transport="http"}', values: '40x25' }
+      - { series: 'kaiwa_connections{job="mixed", transport="http"}', values: '40x25' }
+      - { series: 'kaiwa_connections{job="mixed", transport="websocket"}', values: '400x25' }
+      - { series: 'kaiwa_connections{job="quiet", transport="http"}', values: '2x25' }
+      - { series: 'kaiwa_rate_limited_total{instance="a", limit="fallback_requests"}', values: '0+120x25' }
+      - { series: 'kaiwa_rate_limited_total{instance="b", limit="fallback_requests"}', values: '0+6x25' }
+      - { series: 'kaiwa_rate_limited_total{instance="b", limit="frames"}', values: '0+120x25' }
+      - { series: 'kaiwa_signal_bytes_total{instance="a", outcome="dropped"}', values: '0+20000x25' }
+      - { series: 'kaiwa_signal_bytes_total{instance="a", outcome="delivered"}', values: '0+80000x25' }
+      - { series: 'kaiwa_signal_bytes_total{instance="b", outcome="dropped"}', values: '0+20000x25' }
+      - { series: 'kaiwa_signal_bytes_total{instance="b", outcome="delivered"}', values: '0+800000x25' }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KaiwaWebSocketsBlocked
+        exp_alerts:
+          - exp_labels: { job: a, severity: ticket }
+            exp_annotations:
+              summary: Most clients cannot use WebSockets
+              runbook: docs/operators/runbooks.md#kaiwawebsocketsblocked
+      - eval_time: 20m
+        alertname: KaiwaFallbackRequestsRejected
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a is rejecting requests of clients without a WebSocket
+              runbook: docs/operators/runbooks.md#kaiwafallbackrequestsrejected
+      - eval_time: 20m
+        alertname: KaiwaSignalsDropped
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a is dropping co-browsing and call signals
+              runbook: docs/operators/runbooks.md#kaiwasignalsdropped
+
+  - name: failing AI tools fire an alert, but lookups that find nothing do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_ai_agent_tool_calls_total{instance="a", outcome="unknown"}', values: '0+1x15' }
+      - { series: 'kaiwa_ai_agent_tool_calls_total{instance="b", outcome="rejected"}', values: '0+9x15' }
+      - { series: 'kaiwa_ai_agent_tool_calls_total{instance="b", outcome="failed"}', values: '0x5 1x9' }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: KaiwaAiToolsFailing
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: Tools of AI agents are failing on a
+              runbook: docs/operators/runbooks.md#kaiwaaitoolsfailing
+
+  - name: an embedding model that stays down fires an alert, but a download does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_embedding_model_up{instance="a"}', values: '0x20' }
+      - { series: 'kaiwa_embedding_model_up{instance="b"}', values: '_x12 0x8' }
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: KaiwaEmbeddingModelDown
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: The embedding model is unavailable on a
+              runbook: docs/operators/runbooks.md#kaiwaembeddingmodeldown

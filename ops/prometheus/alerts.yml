@@ -179,6 +179,19 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} skipped failed {{ $labels.kind }} tasks'
           runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
+      - alert: KaiwaAiToolsFailing
+        expr: 'sum by (instance) (increase(kaiwa_ai_agent_tool_calls_total{outcome=~"failed|unknown"}[10m])) > 5'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Tools of AI agents are failing on {{ $labels.instance }}'
+          runbook: docs/operators/runbooks.md#kaiwaaitoolsfailing
+      - alert: KaiwaEmbeddingModelDown
+        expr: 'kaiwa_embedding_model_up == 0'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The embedding model is unavailable on {{ $labels.instance }}'
+          runbook: docs/operators/runbooks.md#kaiwaembeddingmodeldown
       - alert: KaiwaSlowConsumers
         expr: 'sum by (instance) (rate(kaiwa_slow_consumer_disconnects_total[5m])) > 1'
         for: 5m
@@ -186,6 +199,27 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is disconnecting slow clients'
           runbook: docs/operators/runbooks.md#kaiwaslowconsumers
+      - alert: KaiwaWebSocketsBlocked
+        expr: 'sum by (job) (kaiwa_connections{transport="http"}) > 10 and sum by (job) (kaiwa_connections{transport="http"}) / sum by (job) (kaiwa_connections) > 0.5'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Most clients cannot use WebSockets'
+          runbook: docs/operators/runbooks.md#kaiwawebsocketsblocked
+      - alert: KaiwaFallbackRequestsRejected
+        expr: 'sum by (instance) (rate(kaiwa_rate_limited_total{limit="fallback_requests"}[5m])) > 1'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is rejecting requests of clients without a WebSocket'
+          runbook: docs/operators/runbooks.md#kaiwafallbackrequestsrejected
+      - alert: KaiwaSignalsDropped
+        expr: 'sum by (instance) (rate(kaiwa_signal_bytes_total{outcome="dropped"}[5m])) / sum by (instance) (rate(kaiwa_signal_bytes_total[5m])) > 0.1'
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is dropping co-browsing and call signals'
+          runbook: docs/operators/runbooks.md#kaiwasignalsdropped
       - alert: KaiwaAuthFailuresHigh
         expr: 'sum by (reason) (rate(kaiwa_auth_failures_total[5m])) > 10'
         for: 5m

@@ -41,7 +41,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first
 /// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
 /// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 13;
+pub const FORMAT: u16 = 14;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -676,7 +676,7 @@ pub enum Command {
         conversation: ConversationId,
         /// The rating, from 1 (worst) to 5 (best).
         rating: u8,
-        /// The customer's optional comment, at most [`crate::limits::REMARK_MAX_BYTES`] bytes.
+        /// The customer's optional comment, at most [`crate::limits::SURVEY_COMMENT_MAX_BYTES`] bytes.
         comment: Option<String>,
     },
 

@@ -96,12 +96,11 @@ pub const EXCEPTIONS_MAX: usize = 512;
 pub const OPEN_HOURS_MAX: usize = 4_096;
 /// The number of recent versions of a tenant's routing policy that the state retains.
 pub const RETAINED_POLICY_VERSIONS: usize = 16;
-/// The maximum length of a short free-text field, such as a change note, a callback contact or a rating comment, in
-/// bytes.
+/// The maximum length of a short free-text field, such as a change note or a callback contact, in bytes.
 pub const REMARK_MAX_BYTES: usize = 512;
 /// The maximum number of free-text answers in one survey response.
 pub const SURVEY_COMMENTS_MAX: usize = 16;
-/// The maximum length of one free-text survey answer, in bytes.
+/// The maximum length of a free-text survey answer or a rating comment, in bytes.
 pub const SURVEY_COMMENT_MAX_BYTES: usize = 2_000;
 /// The longest time for which a conversation can be snoozed, in milliseconds (one year).
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
@@ -152,9 +151,9 @@ pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
 /// segment at a time.
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
 /// The maximum number of configuration resources per tenant.
-pub const RESOURCES_MAX: usize = 10_000;
+pub const RESOURCES_MAX: usize = 20_000;
 /// The maximum size of a configuration resource's JSON body, in bytes.
-pub const RESOURCE_BODY_MAX_BYTES: usize = 64 << 10;
+pub const RESOURCE_BODY_MAX_BYTES: usize = 120 << 10;
 /// The maximum number of queues and other resources that one configuration resource can depend on.
 pub const RESOURCE_NEEDS_MAX: usize = 64;
 /// The maximum number of configuration resources that one command can change.

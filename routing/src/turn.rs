@@ -22,9 +22,11 @@ pub const LANGUAGE: &str = "staff.language";
 pub const LABELED: &str = "staff.labelled";
 /// The conversation attribute that explains why an LLM's classification raised the conversation's priority.
 pub const RAISED: &str = "staff.priority_raised";
+/// The conversation attribute that holds the contact's churn risk score at the start, if a routing rule tests it.
+pub const CHURN_RISK: &str = "staff.churn_risk";
 /// The attributes that a node may add when it classifies a new conversation. Idempotency checks ignore them, because a
 /// retry may produce different values.
-pub const LABELS: [&str; 5] = [INTENT, SENTIMENT, LANGUAGE, LABELED, RAISED];
+pub const LABELS: [&str; 6] = [INTENT, SENTIMENT, LANGUAGE, LABELED, RAISED, CHURN_RISK];
 /// The maximum number of messages that a bot can send in one turn.
 pub const MESSAGES_MAX: usize = 16;
 

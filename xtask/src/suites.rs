@@ -25,6 +25,11 @@ const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
 const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
 const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
 const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
+const MCP: Prerequisite = PyPi("mcp==2.4.1");
+const LLAMA: [Prerequisite; 2] = [
+    Conda("llama-server", "llama.cpp"),
+    PyPi("gguf==0.19.0 huggingface_hub==2.8.0"),
+];
 /// The prerequisites of checks that use network namespaces, loop devices and fake clocks.
 const LAB: &[Prerequisite] = &[
     Root,
@@ -58,6 +63,8 @@ pub(crate) enum Suite {
     Channels,
     /// Test the integrations with an online shop and a language model. Downloads about 1 GB
     Integrations,
+    /// Test article search and the AI agent with real models. Downloads about 1 GB
+    Ai,
     /// Test recovery from power loss, S3 storage, encryption with `age` and virus scanning with ClamAV
     Storage,
     /// Test the archive, search, analytics and event streams against real servers
@@ -107,6 +114,7 @@ impl Suite {
             Self::Browser => suites.browser(),
             Self::Channels => suites.channels(),
             Self::Integrations => suites.integrations(),
+            Self::Ai => suites.ai(),
             Self::Storage => suites.storage(),
             Self::History => suites.history(),
             Self::Api => suites.api(),
@@ -394,7 +402,7 @@ impl Suites<'_> {
                 .needs(&[Debian("prosody", "prosody"), OPENSSL])
                 .load(Load::Exclusive),
             messaging("messaging_cases", "cases"),
-            self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, PyPi("mcp==2.4.1")]),
+            self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, MCP]),
             self.counterpart("mail")
                 .needs(&mail)
                 .needs(&[Debian("vacation", "vacation")]),
@@ -416,15 +424,22 @@ impl Suites<'_> {
     }
 
     fn integrations(&self) -> Vec<Check> {
-        let model = [
-            Conda("llama-server", "llama.cpp"),
-            PyPi("gguf==0.19.0 huggingface_hub==2.8.0"),
-        ];
         // If another check has installed Express 4, npm nests Vendure's Express adapter where NestJS cannot load it.
         let shop = Npm("@vendure/core@3.8.2 sql.js@1.17.0 express@5.3.0 @as-integrations/express5@1.1.2");
         vec![
-            self.counterpart("model").needs(&model).load(Load::Exclusive),
+            self.counterpart("model").needs(&LLAMA).load(Load::Exclusive),
             self.counterpart("shop").needs(&[NODE, shop]),
+        ]
+    }
+
+    fn ai(&self) -> Vec<Check> {
+        vec![
+            self.counterpart("ai_agent").needs(&[MCP]),
+            self.counterpart("ai_model")
+                .needs(&LLAMA)
+                .needs(&[MCP])
+                .load(Load::Exclusive),
+            self.counterpart("embeddings"),
         ]
     }
 

@@ -44,16 +44,18 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("identity", "engine"),
     ("streams", "engine webhooks"),
     ("analytics", "engine"),
-    ("automation", "engine text webhooks"),
+    ("nlu", "search text"),
+    ("knowledge", "engine files nlu"),
+    ("automation", "engine knowledge nlu text webhooks"),
     ("voice", "engine files text"),
     ("channels", "engine files mail messaging text webhooks"),
     ("quality", "engine"),
     ("workforce", "engine planning"),
-    ("reports", "channels engine"),
+    ("reports", "channels engine knowledge nlu"),
     ("engagement", "channels engine files mail text webhooks"),
     (
         "server",
-        "analytics api archive automation channels engagement engine files gateway identity quality reports streams voice web webhooks workforce",
+        "analytics api archive automation channels engagement engine files gateway identity knowledge quality reports streams voice web webhooks workforce",
     ),
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),
@@ -61,7 +63,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (
         "kaiwa",
-        "analytics api archive bridge demo engine gateway planning replay server",
+        "analytics api archive bridge demo engine gateway knowledge nlu planning replay server",
     ),
     (
         "bench",
@@ -75,8 +77,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
 
 /// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
 /// depend on them.
-const FEATURES: &str =
-    "analytics automation channels engagement files identity quality reports streams voice webhooks workforce";
+const FEATURES: &str = "analytics automation channels engagement files identity knowledge quality reports streams voice webhooks workforce";
 
 /// The crates that any crate's tests may depend on.
 const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";

@@ -289,10 +289,11 @@ authserv_id = "mx.example.org"
 
     def listings(self):
         """Returns everything that staff and administrators can list, by route."""
-        paths = ["/feed", "/audit", "/contacts", "/conversations", "/articles/unanswered", "/webhooks", "/channels", "/reports/wallboard"]
+        paths = ["/feed", "/audit", "/contacts", "/conversations", "/webhooks", "/channels", "/reports/wallboard"]
         paths += [f"{path}{period()}" for path in ("/reports/intraday?", "/reports?", "/history/conversations?")]
         days = "&".join(f"{name}={time.strftime('%F', time.gmtime(time.time() + offset))}" for name, offset in (("from", -86_400), ("to", 86_400)))
         paths += [f"/reports/summary?by=topic&{days}", f"/reports/conversations?metric=created&{days}"]
+        paths += [f"/reports/topics?{days}", f"/reports/content-gaps?source=all&{days}"]
         paths.append(f"/reports/agent-intervals?report=workload&metric=online_time&{days}")
         listed = {path.split("?")[0]: self.admin("GET", path).require().text for path in paths}
         return listed | {"mentions": self.call("GET", "/v1/me/mentions", self.bob).require().text}

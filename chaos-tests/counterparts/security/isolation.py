@@ -20,7 +20,7 @@ def ids_do_not_open_other_peoples_data(server):
     file = "/v1/files/" + tenant.upload(chat, hana, "a.txt", b"private file")["file"]
     unfinished = tenant.announce_upload(chat, hana, 4).require().headers["location"]
     base = f"/v1/conversations/{chat}"
-    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/survey", "/call", "/channels",
+    reads = ("", "/entries", "/export", "/export?format=vcon", "/integration?name=shop", "/suggestion", "/ai-trace", "/survey", "/call", "/channels",
              "/emails/draft?mode=forward")
     requests = [("GET", base + path, None) for path in reads] + [
         ("POST", f"{base}/files?name=x", b"x"),

@@ -1,5 +1,6 @@
 //! Generates the OpenAPI document from the route definitions.
 
+mod connections;
 mod exact;
 mod messages;
 
@@ -93,9 +94,22 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/files/{file}",
     "/v1/articles/search",
     "/v1/articles/votes",
+    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}",
+    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/draft",
+    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/publish",
+    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/unpublish",
+    "/v1/admin/tenants/{tenant}/knowledge/images",
+    "/v1/admin/tenants/{tenant}/knowledge/images/{id}",
     "/v1/translations",
+    "/v1/conversations/{conversation}/ai-decisions",
+    "/v1/admin/tenants/{tenant}/ai-agents/try",
+    "/v1/admin/tenants/{tenant}/llm-providers/try",
+    "/v1/admin/tenants/{tenant}/mcp-servers/try",
     "/v1/admin/tenants/{tenant}/articles/search",
+    "/v1/admin/tenants/{tenant}/intents/try",
     "/v1/admin/tenants/{tenant}/flows/try",
+    "/v1/admin/tenants/{tenant}/flows/validate",
+    "/v1/admin/tenants/{tenant}/bot-drafts/{name}",
     "/v1/admin/tenants/{tenant}/translations",
     "/v1/conversations/{conversation}/softphone",
     "/v1/voice-lines/{tenant}/{line}/calls",
@@ -181,7 +195,10 @@ impl OpenApiSpec {
     fn built(&self) -> &(Value, Bytes) {
         self.document.get_or_init(|| {
             let routes = admin::resources::per_kind(json!(build(&self.features, self.port)));
-            let document = exact::refine(messages::describe(routes));
+            let mut document = exact::refine(messages::describe(routes));
+            if self.port != Some(Port::Admin) {
+                connections::describe(&mut document);
+            }
             let json = document.to_string().into();
             (document, json)
         })

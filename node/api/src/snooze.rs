@@ -49,8 +49,8 @@ pub struct RatingBody {
     /// The rating, from 1 (worst) to 5 (best).
     #[schema(minimum = 1, maximum = 5)]
     pub rating: u8,
-    /// The customer's comment, at most 512 bytes.
-    #[schema(max_length = 512)]
+    /// The customer's comment, at most 2,000 bytes.
+    #[schema(max_length = 2000)]
     pub comment: Option<String>,
 }
 

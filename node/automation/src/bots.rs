@@ -1,4 +1,4 @@
-//! Hosted bots, which run inside the server and answer customers by following a scripted flow or calling a webhook.
+//! Hosted bots, which run inside the server and answer customers with a flow, an AI agent or a webhook.
 //!
 //! Each bot runs as an event subscription on the leader of its tenant's shard, and is signed in through its own agent
 //! account. Whenever one of its conversations changes, the bot submits a [`turn`] to that conversation's actor.
@@ -6,7 +6,10 @@
 //! Bots need no checkpoint, because each turn saves the bot's progress together with its messages ([`routing::turn`]).
 //! After a failover, the new leader examines each conversation once and resumes from the saved progress.
 
+pub(crate) mod ai_agent;
+pub(crate) mod builder;
 pub mod flow;
+pub(crate) mod notices;
 pub(crate) mod talk;
 pub mod turn;
 mod webhook;
@@ -24,8 +27,9 @@ use engine::actors::sink::{Changes, PerTenant, Sink, Subscription};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use policy::resources::{Bot, Resource};
-use routing::command::{Command, PresenceChange};
+use routing::command::{Command, PresenceChange, Value};
 use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::settings::{AgentSettings, BOT, Capacity};
 use routing::state::Tenant;
 use routing::view::Presence;
 use runtime::workers::RestartPolicy;
@@ -37,6 +41,28 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of bot turns that run concurrently per tenant. The limit matters after a failover, when the new
 /// leader may have thousands of conversations to examine.
 const CONCURRENT_TURNS_MAX: usize = 256;
+/// The capacity of the agent that is created for a bot. A silent customer uses one unit until `close_after`.
+const CONVERSATIONS_MAX: u32 = 10_000;
+/// The away reason of a bot that takes no new conversations.
+const PAUSED: &str = "paused";
+
+/// Returns a command that creates a bot's agent. It joins no queue: new conversations are reserved for it instead, so
+/// that it never receives one that waits for a human agent.
+fn create_agent(name: &str) -> Command {
+    Command::PutAgent {
+        agent: AgentId(runtime::clock::new_id()),
+        settings: AgentSettings {
+            name: name.to_owned(),
+            capacity: Capacity {
+                total: CONVERSATIONS_MAX,
+                other_channels: true,
+                ..Capacity::default()
+            },
+            attributes: [(BOT.to_owned(), Value::Bool(true))].into(),
+            ..AgentSettings::default()
+        },
+    }
+}
 
 /// The event sink that runs a tenant's hosted bots on the shard's leader.
 pub struct BotSink {
@@ -59,7 +85,19 @@ impl Sink for BotSink {
 
     async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
         let tenant = subscription.tenant;
+        let name = subscription.resource.name.clone();
+        let settings = loop {
+            match self.state.resource::<Bot>(tenant, &name).await {
+                Ok(Some(settings)) => break settings,
+                Ok(None) => return Ok(()),
+                Err(problem) => tracing::debug!(%tenant, code = problem.code, "failed to read a bot; will retry"),
+            }
+            if !subscription.sleep(RETRY_AFTER).await {
+                return Ok(());
+            }
+        };
         let host = BotHost {
+            settings,
             state: self.state.clone(),
             leader: subscription.leader.clone(),
             effects: subscription.effects.clone(),
@@ -75,6 +113,8 @@ impl Sink for BotSink {
 
 /// The task that manages one bot's presence and conversations.
 struct BotHost {
+    /// The task restarts when these change.
+    settings: Bot,
     state: AppState,
     leader: Arc<LeaderContext>,
     effects: Effects,
@@ -104,8 +144,12 @@ impl BotHost {
                 wakers.clear();
                 conversations.clear();
                 changes.overflowed = true;
+                presence_retry_at = Instant::now();
             }
-            let presence_change = hosted.and_then(|bot| self.presence_change(bot, active.is_some()));
+            let presence_change = match hosted {
+                Some(bot) => self.presence_change(bot, active.is_some()),
+                None => self.needs_agent(&name).then(|| create_agent(&name)),
+            };
             let is_presence_wrong = presence_change.is_some();
             if let Some(command) = presence_change.filter(|_| presence_retry_at <= Instant::now()) {
                 self.leader.propose(self.tenant, command);
@@ -145,6 +189,10 @@ impl BotHost {
         self.leader.state.read().tenant(self.tenant).map(read)
     }
 
+    fn needs_agent(&self, name: &str) -> bool {
+        !self.settings.queues.is_empty() && self.read(|tenant| tenant.agent_named(name).is_none()) == Some(true)
+    }
+
     fn holds(&self, bot: AgentId, conversation: ConversationId) -> bool {
         self.read(|tenant| tenant.involves(bot, conversation)) == Some(true)
     }
@@ -167,9 +215,15 @@ impl BotHost {
         let (view, is_hosted) = self.read(|tenant| (tenant.agent(agent), tenant.is_hosted_bot(agent)))?;
         let view = view?;
         if available {
+            let (wanted, presence) = match self.settings.enabled {
+                true => (Presence::Available, PresenceChange::Available),
+                false => (
+                    Presence::Away(PAUSED.to_owned()),
+                    PresenceChange::Away(PAUSED.to_owned()),
+                ),
+            };
             // The bot may have been deleted, and therefore signed out, since the caller checked.
-            let presence = PresenceChange::Available;
-            (is_hosted && view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
+            (is_hosted && view.presence != wanted).then_some(Command::SignIn { agent, presence })
         } else {
             (view.presence != Presence::Offline).then_some(Command::SignOut { agent })
         }
@@ -206,6 +260,9 @@ impl BotHost {
                 }
                 Err(_) => sleep(failures.failed(Duration::ZERO)).await,
             }
+        }
+        if let Err(problem) = ai_agent::release(&self.state, tenant, bot, conversation).await {
+            tracing::debug!(%tenant, %conversation, code = problem.code, "failed to leave an AI agent's summary");
         }
         conversation
     }

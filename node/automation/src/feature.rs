@@ -9,26 +9,32 @@ use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::bots::BotSink;
-use crate::knowledge_base::KnowledgeBase;
 use crate::llm::labels::LlmLabeler;
 use crate::llm::watch::AssistantSink;
 use crate::{admin_routes, routes, rules};
 
-/// The node feature that provides automation rules, bots, language model assistance and the knowledge base.
+/// The node feature that provides automation rules, bots and language model assistance.
 pub struct AutomationFeature;
 
 impl Feature for AutomationFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(KnowledgeBase::default());
         extensions.insert::<Arc<dyn Labeler>>(Arc::new(LlmLabeler));
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::routes().merge(rules::public_routes())
+        routes::routes()
+            .merge(rules::public_routes())
+            .merge(crate::bots::ai_agent::public_routes())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin_routes::routes().merge(rules::admin_routes())
+        admin_routes::routes()
+            .merge(rules::admin_routes())
+            .merge(crate::bots::ai_agent::admin_routes())
+    }
+
+    fn exported_collections(&self) -> Vec<&'static str> {
+        vec![crate::bots::builder::drafts::DRAFTS.name()]
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

@@ -1,9 +1,8 @@
-//! Customer service automation: bots, language model assistance and the knowledge base.
+//! Customer service automation: rules, bots and language model assistance.
 //!
 //! - [`rules`] runs automation rules and macros, and receives events from other systems.
 //! - [`bots`] answers customers with flows or webhooks, and hands off to human agents.
 //! - [`llm`] uses a language model to classify, summarize, tag and translate conversations.
-//! - [`knowledge_base`] searches a tenant's help articles.
 //!
 //! # Example
 //!
@@ -11,13 +10,11 @@
 //!
 //! ```
 //! use automation::AutomationFeature;
-//! use automation::knowledge_base::KnowledgeBase;
 //! use axum::http::Extensions;
 //! use engine::Feature;
 //!
 //! let mut extensions = Extensions::new();
 //! AutomationFeature.install(&mut extensions);
-//! assert!(extensions.get::<KnowledgeBase>().is_some());
 //!
 //! let routes = AutomationFeature.public_routes();
 //! ```
@@ -29,8 +26,8 @@
 
 pub mod admin_routes;
 pub mod bots;
+mod completions;
 mod feature;
-pub mod knowledge_base;
 pub mod llm;
 pub mod routes;
 pub mod rules;

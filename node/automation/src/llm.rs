@@ -1,4 +1,4 @@
-//! Language model calls over the OpenAI-compatible API.
+//! Language model assistance for staff.
 //!
 //! Every call goes through `LlmClient::ask`, which redacts sensitive data, counts the call against the tenant's daily
 //! budget, and enforces the timeout.
@@ -13,31 +13,30 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use axum::http::{Method, StatusCode};
+use axum::http::StatusCode;
 use engine::executor::{CommandExecutor, list_resources};
 use engine::service::abuse;
 use engine::{AppState, counters, query};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
-use policy::resources::{Assistant, LlmProvider, RedactionRule, Redactor, Resource, Secret, id_of};
+use policy::resources::{Assistant, LlmProvider, Resource, Secret, id_of};
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
 use routing::resources::{ResourceId, ResourceVersion};
 use runtime::budgets::Budget;
 use runtime::clock::now_ms;
-use runtime::egress::{Egress, EgressError};
-use runtime::http_client::read_limited;
+use runtime::egress::Egress;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::bots::talk::message_text;
+use crate::completions::{Completion, CompletionRequest, redactor};
 
 /// The maximum size of the text that is sent to a language model, in bytes. This limit and the output token limit cap
 /// the cost of each call, so a budget can be a simple number of calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
-const RESPONSE_MAX_BYTES: usize = 256 << 10;
 /// The maximum number of model calls that one customer can trigger per day on each node.
 const CALLS_PER_CUSTOMER_MAX: u32 = 50;
 const TRACKED_CUSTOMERS_MAX: u64 = 50_000;
@@ -91,15 +90,6 @@ pub(crate) struct Prompt {
     pub schema: Option<Value>,
 }
 
-/// A language model's response.
-pub(crate) struct Completion {
-    pub text: String,
-    /// The name of the model in the provider's API.
-    pub model: String,
-    /// Whether the output was cut off at the token limit.
-    pub is_truncated: bool,
-}
-
 fn llm_unavailable(why: impl std::fmt::Display) -> Problem {
     Problem::new(
         StatusCode::BAD_GATEWAY,
@@ -134,6 +124,17 @@ pub(crate) fn language_name(code: &str) -> String {
         ("es", "Spanish"),
         ("zh", "Chinese"),
         ("ko", "Korean"),
+        ("ar", "Arabic"),
+        ("da", "Danish"),
+        ("nl", "Dutch"),
+        ("fr", "French"),
+        ("he", "Hebrew"),
+        ("id", "Indonesian"),
+        ("it", "Italian"),
+        ("pl", "Polish"),
+        ("pt", "Portuguese"),
+        ("sv", "Swedish"),
+        ("tr", "Turkish"),
     ];
     let known = names.into_iter().find(|(known, _)| *known == code);
     known.map_or_else(
@@ -180,24 +181,8 @@ impl<'a> LlmClient<'a> {
     /// The tenant's rules are normally applied when a message is submitted. They must also run here, because first
     /// messages and drafts reach the model before that happens.
     async fn redact(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
-        let all = list_resources(self.core, self.tenant, RedactionRule::KIND).await?;
-        let all: Result<Vec<RedactionRule>, _> = all
-            .iter()
-            .filter_map(|one| one.body.as_deref())
-            .map(serde_json::from_str)
-            .collect();
-        let cards = RedactionRule {
-            card_numbers: true,
-            pattern: None,
-            replacement: String::new(),
-        };
-        let masks: Redactor = all
-            .map_err(|_| Problem::internal())?
-            .into_iter()
-            .chain(self.settings.redact.clone())
-            .chain([cards])
-            .collect();
-        pieces.iter_mut().for_each(|piece| masks.redact(piece));
+        let rules = redactor(self.core, self.tenant, &self.settings.redact).await?;
+        pieces.iter_mut().for_each(|piece| rules.redact(piece));
         Ok(pieces.concat())
     }
 
@@ -277,16 +262,16 @@ impl<'a> LlmClient<'a> {
         let mut text = self.redact(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
         self.consume_daily_quota().await?;
-        let messages = json!([{ "role": "system", "content": task }, { "role": "user", "content": text }]);
-        let mut body =
-            json!({ "model": model.model, "messages": messages, "max_tokens": tokens_max, "temperature": 0 });
-        if let Some(schema) = schema {
-            let named = json!({ "name": "labels", "strict": true, "schema": schema });
-            body["response_format"] = json!({ "type": "json_schema", "json_schema": named });
-        }
-        let said = call(self.egress, &model, key, &body).await;
-        metrics::model_call(if said.is_ok() { "answered" } else { "failed" });
-        said.map_err(llm_unavailable)
+        let request = CompletionRequest {
+            system: task,
+            user: text,
+            tokens_max,
+            schema,
+        };
+        request
+            .send(self.egress, &model, key.as_ref())
+            .await
+            .map_err(llm_unavailable)
     }
 
     /// Translates `text` into the language with the code `into`. Fails instead of returning a truncated translation.
@@ -312,40 +297,4 @@ impl<'a> LlmClient<'a> {
             Ok(said)
         }
     }
-}
-
-async fn call(egress: &Egress, model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<Completion, String> {
-    let request = egress.request(Method::POST, &model.endpoint("chat/completions"));
-    let mut request = request.map_err(|error| error.to_string())?.json(body);
-    if let Some(key) = &key {
-        runtime::template_secrets::check_destination(key, &model.endpoint("chat/completions"))?;
-        request = request.bearer_auth(&key.value);
-    }
-    let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;
-    let answer = answer.map_err(|error| match error.is_timeout() {
-        true => format!("no response within {} ms", model.timeout_ms),
-        false => EgressError::from(error).to_string(),
-    })?;
-    // Do not report the response body, because some providers echo part of the API key.
-    if !answer.status().is_success() {
-        return Err(answer.status().to_string());
-    }
-    let answer: Value = serde_json::from_slice(&read_limited(answer, RESPONSE_MAX_BYTES).await?).unwrap_or_default();
-    let choice = &answer["choices"][0];
-    let text = choice["message"]["content"]
-        .as_str()
-        .map(str::trim)
-        .filter(|text| !text.is_empty());
-    // A short key, such as the dummy key of a local server, would match ordinary text.
-    let repeats = |key: &Secret| key.value.len() >= 8 && text.is_some_and(|text| text.contains(&key.value));
-    if key.as_ref().is_some_and(repeats) {
-        return Err("the response repeats the provider's API key".to_owned());
-    }
-    Ok(Completion {
-        text: text
-            .ok_or("the response has no text in `choices[0].message.content`")?
-            .to_owned(),
-        model: model.model.clone(),
-        is_truncated: choice["finish_reason"] == "length",
-    })
 }

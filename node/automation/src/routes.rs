@@ -1,16 +1,11 @@
-//! Public routes for knowledge base search, article votes, suggested replies and translation.
+//! Public routes for suggested replies and translation.
 
 use axum::extract::State;
-use engine::http::caller::{Caller, Staff};
+use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::service::abuse;
-use engine::service::receipt::Empty;
 use engine::{AppState, Reply};
-use policy::articles::ArticleHit;
-use policy::language::detect;
-use policy::resources::Article;
+use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use routing::ids::{ConversationId, TenantId};
-use runtime::budgets::Budget;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -18,109 +13,16 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::bots::talk::message_text;
-use crate::bots::turn::{language_of, recent};
-use crate::knowledge_base;
+use crate::bots::turn::{detect_language, language_of, recent};
 use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
 /// The number of recent customer messages to try as knowledge base queries when suggesting a reply. Several are tried
 /// because the last one may be just "yes".
 const QUESTIONS_MAX: usize = 5;
 
-/// Returns the public routes for the knowledge base, suggested replies and translation.
+/// Returns the public routes for suggested replies and translation.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new()
-        .routes(routes!(find))
-        .routes(routes!(vote))
-        .routes(routes!(suggest))
-        .routes(routes!(translate))
-}
-
-/// A knowledge base search. The query is sent in the request body to keep customers' text out of proxy logs.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ArticleSearchRequest {
-    /// The question to search for, in natural language.
-    #[schema(max_length = 8000)]
-    pub text: String,
-    /// The reader's language code, used if the language of `text` cannot be detected. Defaults to `en`.
-    #[schema(max_length = 12, example = "ja")]
-    pub language: Option<String>,
-}
-
-/// The results of a knowledge base search.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct ArticleSearchResponse {
-    /// Up to three matching articles, best match first.
-    pub articles: Vec<ArticleHit>,
-}
-
-impl ArticleSearchRequest {
-    pub(super) async fn ask(&self, state: &AppState, tenant: TenantId, internal: bool) -> Reply<ArticleSearchResponse> {
-        let question = (self.text.as_str(), self.language.as_deref().unwrap_or("en"));
-        let articles = knowledge_base::search(state, tenant, question, internal).await?;
-        Ok(axum::Json(ArticleSearchResponse { articles }))
-    }
-}
-
-/// Searches the knowledge base.
-///
-/// Internal articles are returned only to staff.
-///
-/// # Errors
-///
-/// Returns 503 `no_leader` if the cluster is temporarily unavailable.
-#[utoipa::path(
-    post, path = "/v1/articles/search", tag = "automation", request_body = ArticleSearchRequest, responses((status = 200, body = ArticleSearchResponse)),
-    extensions(("x-permission" = json!("authenticated")))
-)]
-pub async fn find(
-    State(state): State<AppState>,
-    Caller(identity): Caller,
-    JsonBody(question): JsonBody<ArticleSearchRequest>,
-) -> Reply<ArticleSearchResponse> {
-    abuse::charge(Budget::Searches)?;
-    question
-        .ask(&state, identity.tenant, identity.customer().is_none())
-        .await
-}
-
-/// A vote on whether a knowledge base article was helpful.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ArticleVote {
-    /// The name of the knowledge base article.
-    #[schema(min_length = 1, max_length = 64)]
-    pub article: String,
-    /// Whether the article was helpful.
-    pub helpful: bool,
-}
-
-/// Records a vote on a knowledge base article.
-///
-/// Every request counts as a separate vote.
-///
-/// # Errors
-///
-/// Returns 404 `unknown_article` if the article does not exist, or if a customer votes on an internal article.
-#[utoipa::path(
-    post, path = "/v1/articles/votes", tag = "automation", request_body = ArticleVote, responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("authenticated")))
-)]
-pub async fn vote(
-    State(state): State<AppState>,
-    Caller(identity): Caller,
-    JsonBody(ArticleVote { article, helpful }): JsonBody<ArticleVote>,
-) -> Reply<Empty> {
-    abuse::charge(Budget::Feedback)?;
-    let found: Option<Article> = state.resource(identity.tenant, &article).await?;
-    if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
-        return Err(Problem::not_found(
-            "unknown_article",
-            format!("article `{article}` was not found"),
-        ));
-    }
-    knowledge_base::vote(&state, identity.tenant, &article, helpful).await?;
-    Ok(axum::Json(Empty {}))
+    OpenApiRouter::new().routes(routes!(suggest)).routes(routes!(translate))
 }
 
 /// The query parameters for a suggested reply.
@@ -178,7 +80,11 @@ pub async fn suggest(
         .collect();
     let mut sources = Vec::new();
     for (_, question) in &questions {
-        sources = knowledge_base::search(&state, tenant, (question, language), false).await?;
+        let search = Search {
+            scope: Scope::Related,
+            ..Search::new(question, language)
+        };
+        sources = retrieval::search(&state, tenant, search).await?;
         if !sources.is_empty() {
             break;
         }
@@ -193,14 +99,20 @@ pub async fn suggest(
     {
         let mut pieces = vec!["Articles:".to_owned()];
         for one in &sources {
-            let room = one.text.floor_char_boundary(TEXT_MAX_BYTES / 2 / sources.len());
-            pieces.push(format!("\n{}: {}", one.title, &one.text[..room]));
+            let room = one.passage.floor_char_boundary(TEXT_MAX_BYTES / 2 / sources.len());
+            pieces.push(format!("\n{}: {}", one.title, &one.passage[..room]));
         }
         pieces.push("\n\nConversation:".to_owned());
         pieces.extend(transcript(&entries, TEXT_MAX_BYTES / 3));
         // The instruction comes last, because a small model tends to continue the text that it read last.
         pieces.push("\n\nAnswer the customer.".to_owned());
-        let language = language_name(questions.iter().find_map(|(_, text)| detect(text)).unwrap_or(language));
+        let mut detected = None;
+        for (_, text) in &questions {
+            if detected.is_none() {
+                detected = detect_language(text).await;
+            }
+        }
+        let language = language_name(detected.unwrap_or(language));
         let prompt = Prompt {
             task: format!(
                 "You are a support agent. Write your next reply to the customer, briefly, in {language}. Use only facts from the articles."
@@ -252,7 +164,7 @@ impl TranslationRequest {
             .filter(|helper| helper.settings.translation);
         let right = "translation is not enabled; set `translation = true` in the tenant's `assistant` resource";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
-        if detect(&text) == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
+        if detect_language(&text).await == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
             return Ok(axum::Json(Translation { text, model: None }));
         }
         let said = helper.translate(text, &target_language).await?;

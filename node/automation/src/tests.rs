@@ -1,12 +1,18 @@
 //! Tests of this crate's routes on the in-memory backend.
 
 mod bots;
+mod flows;
 mod routes;
 
 use std::sync::Arc;
 
 use testing::TestNode;
 
-async fn rig() -> TestNode {
-    TestNode::new(vec![Arc::new(crate::AutomationFeature)]).await
+pub(crate) async fn rig() -> TestNode {
+    TestNode::new(vec![
+        Arc::new(knowledge::KnowledgeFeature::default()),
+        Arc::new(crate::AutomationFeature),
+        Arc::new(engagement::EngagementFeature),
+    ])
+    .await
 }

@@ -1,5 +1,7 @@
 //! Imports a month of conversations, so that the demo's search and reports are not empty.
 
+mod bot_chats;
+
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -27,7 +29,10 @@ const HOUR_MS: Millis = 3_600_000;
 
 /// Imports the history before today. A day's conversations are always the same, so a later run adds only new days.
 pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Personas) -> Result<()> {
-    let history = generate(personas, runtime::clock::now_ms() / DAY_MS);
+    wait_for_bot(cluster, tenant).await?;
+    let today = runtime::clock::now_ms() / DAY_MS;
+    let mut history = bot_chats::generate(personas, today);
+    history.extend(generate(personas, today));
     let url = format!("{}{}", cluster.admin_url(1)?, import::path(tenant));
     let http = reqwest::Client::builder().no_proxy().build()?;
     let request = http.post(url).bearer_auth(cluster.admin_key());
@@ -37,6 +42,23 @@ pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Pe
     let failed = report.results.iter().find(|line| line.status == ImportStatus::Failed);
     ensure!(failed.is_none(), "a conversation is invalid: {failed:?}");
     record_orders(cluster, tenant, &history).await
+}
+
+/// Waits for the bot's agent, which the server creates in the background and the history refers to.
+async fn wait_for_bot(cluster: &LocalCluster, tenant: TenantId) -> Result<()> {
+    let path = format!("/v1/admin/tenants/{tenant}/agents?limit=500");
+    for _ in 0..600 {
+        let page = cluster.admin(1, reqwest::Method::GET, &path, None).await?;
+        let is_bot = |agent: &serde_json::Value| agent["settings"]["name"] == bot_chats::BOT;
+        if page["agents"]
+            .as_array()
+            .is_some_and(|agents| agents.iter().any(is_bot))
+        {
+            return Ok(());
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    anyhow::bail!("the bot's agent was not created within a minute")
 }
 
 /// Lets some of the latest customers place an order, for the report on business results. A repeated order counts once.

@@ -60,6 +60,7 @@ mod personas;
 pub mod practice;
 mod providers;
 mod scenario;
+mod scripted_model;
 mod site;
 mod ticker;
 mod tickets;
@@ -348,6 +349,7 @@ impl RunningDemo {
             "\n  account           {}\n  password          {}\n  admin key         {}\n  tenant            {}\n  \
              supervisor token  {supervisor}\n\nThings to try:\n  - Answer the waiting email and messages. Go online to take live chats.\n  \
              - Chat with yourself from the sample shop: {}/shop\n  \
+             - Sign in to the shop to chat with the AI agent. Its model is a script, not an LLM, so that it works offline.\n  \
              - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  \
              - Inspect the cluster with the admin key: {admin_url}/system\n  - curl -H 'Authorization: Bearer \
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \

@@ -24,7 +24,7 @@ const YOURS: &str = "Website";
 /// Returns the sample tenant, with the demo's base URL and SMTP address as its providers.
 pub(super) fn tenant_file(url: &str, smtp: &str, provider_secret: &str) -> Result<TenantFile> {
     let channels = MESSAGING_CHANNELS.map(|channel| include_str!("shop/messaging.toml").replace("{channel}", channel));
-    let text = include_str!("shop/tenant.toml").to_owned() + &channels.concat();
+    let text = include_str!("shop/tenant.toml").to_owned() + include_str!("shop/ai_agent.toml") + &channels.concat();
     let text = text
         .replace("{url}", url)
         .replace("{smtp}", smtp)

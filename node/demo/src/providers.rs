@@ -25,6 +25,8 @@ pub(super) fn routes() -> Router<Arc<Fixture>> {
     Router::new()
         .route("/demo/providers/{channel}", post(accept_message))
         .route("/demo/orders", post(orders))
+        .route("/demo/orders/{change}", post(Json(json!({"accepted": true}))))
+        .route("/demo/model/chat/completions", post(crate::scripted_model::complete))
 }
 
 /// Delivers a message from a ticket's customer to the cluster.

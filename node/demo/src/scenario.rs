@@ -13,6 +13,7 @@ pub(super) struct Stories {
     pub companies: Vec<serde_json::Value>,
     pub dialogs: Vec<Dialog>,
     pub tickets: Vec<Ticket>,
+    pub bot_chats: Vec<BotChat>,
 }
 
 pub(super) static STORIES: LazyLock<Stories> =
@@ -30,6 +31,21 @@ pub(super) struct Dialog {
     pub disposition: Option<String>,
     /// The messages of the customer and the agent in turn. The customer writes the first and the last.
     pub turns: Vec<String>,
+}
+
+/// A subject of the bot's conversations in the history.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct BotChat {
+    /// Different wordings of the question.
+    pub questions: Vec<String>,
+    /// The bot's answer or, after a handoff, the agent's.
+    pub answer: String,
+    /// The reason for the handoff, if there is one.
+    pub handoff: Option<String>,
+    pub rating: Option<u8>,
+    /// The number of days between two such conversations, or `None` for a surge in the last days.
+    pub every_days: Option<u64>,
 }
 
 /// An open email or messaging conversation.

@@ -48,6 +48,7 @@ pub(super) fn router(site: Site) -> Router {
         .route("/demo/state", get(state))
         .route("/shop", get(shop))
         .route("/shop/cart", get(shop))
+        .route("/shop/token", get(member_token))
         .route(
             "/shop/shop.css",
             get(([(header::CONTENT_TYPE, "text/css")], include_str!("shop/shop.css"))),
@@ -100,7 +101,7 @@ async fn shop(State(site): State<Site>) -> impl IntoResponse {
     let sockets = nodes.replace("http://", "ws://");
     let policy = format!(
         "default-src 'none'; script-src 'self' {nodes}; style-src 'self'; img-src 'self' data: {nodes}; \
-         connect-src {nodes} {sockets}; base-uri 'none'; frame-ancestors 'none'"
+         connect-src 'self' {nodes} {sockets}; base-uri 'none'; frame-ancestors 'none'"
     );
     let text = SHOP.replace("{node}", &up.unwrap_or_else(|| site.fixture.urls[0].clone()));
     let headers = [
@@ -111,6 +112,16 @@ async fn shop(State(site): State<Site>) -> impl IntoResponse {
         headers,
         Html(text.replace("{tenant}", &site.fixture.issuer.tenant.to_string())),
     )
+}
+
+/// Returns the token of the sample shop's signed-in customer, as a real shop's server would.
+async fn member_token(State(site): State<Site>, headers: HeaderMap) -> Result<String, StatusCode> {
+    let token = || {
+        let origin = format!("http://{}", headers.get(header::HOST)?.to_str().ok()?);
+        let attributes = serde_json::from_value(json!({"name": "Emma Clarke", "email": "emma@example.org"})).ok()?;
+        site.fixture.issuer.widget_token("member-emma", attributes, origin).ok()
+    };
+    token().ok_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
 /// Starts a practice session with simulated customers and redirects to its agent workspace.

@@ -26,8 +26,26 @@ impl TokenIssuer {
 
     /// Issues a token for `subject` with the given role and signed attributes.
     pub(crate) fn token_of(&self, role: Role, subject: &str, attributes: Attributes) -> Result<String, KeyError> {
-        let now_s = unix_now_s();
+        issue_token(&self.kid, &self.key, &self.grant(role, subject, attributes))
+    }
+
+    /// Issues a customer's token that the widget accepts on the site `origin`.
+    pub(crate) fn widget_token(
+        &self,
+        customer: &str,
+        attributes: Attributes,
+        origin: String,
+    ) -> Result<String, KeyError> {
         let grant = Grant {
+            origin: Some(origin),
+            ..self.grant(Role::Customer, customer, attributes)
+        };
+        issue_token(&self.kid, &self.key, &grant)
+    }
+
+    fn grant(&self, role: Role, subject: &str, attributes: Attributes) -> Grant {
+        let now_s = unix_now_s();
+        Grant {
             tenant: self.tenant,
             role,
             subject: subject.to_owned(),
@@ -37,7 +55,6 @@ impl TokenIssuer {
             attributes,
             not_before_s: now_s.saturating_sub(60),
             expires_at_s: now_s + TOKEN_S,
-        };
-        issue_token(&self.kid, &self.key, &grant)
+        }
     }
 }

@@ -66,6 +66,9 @@ pub(crate) fn preference<'a>(view: &'a ConversationView, customer: &'a serde_jso
 fn literal(text: &str) -> String {
     let mut escaped = String::new();
     for line in text.replace("\r\n", "\n").split(['\r', '\n']) {
+        // Markdown would drop the spaces that indent a nested list.
+        let indentation = line.chars().take_while(|c| *c == ' ');
+        escaped.extend(indentation.map(|_| '\u{a0}'));
         let line = line.trim_start();
         let marker = line.find(|c: char| !c.is_ascii_digit());
         for (at, c) in line.char_indices() {
@@ -304,6 +307,11 @@ mod tests {
     fn messages_cannot_add_formatting() {
         let message = "**Mia** *10:00*\n# a\n===\n- [b](https://example.org)\n1) <i>c</i> &amp; \\";
         assert!(render(&[message], [""; 2]).contains(message));
+    }
+
+    #[test]
+    fn nested_lists_stay_indented() {
+        assert!(render(&["- a\n  - b"], [""; 2]).contains("- a\n\u{a0}\u{a0}- b"));
     }
 
     #[test]

@@ -278,7 +278,7 @@ async fn email_transcript(
     }
     let (language, time_zone) = (request.language.as_deref(), request.time_zone.as_deref());
     let (subject, body) = source.transcript(&mailbox.sender_name, language, time_zone).to_email();
-    // Whoever owns the new conversation can write in it, and every answer, even a bot's, is emailed to the address.
+    // The new conversation's customer can write in it, and every reply, even a bot's, is emailed to the address.
     let customer = match is_staff || is_own_address(&identity, &address) {
         true => source.view.customer.clone(),
         false => generated_customer_id(&mailbox.settings.channel, &address),

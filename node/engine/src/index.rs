@@ -17,6 +17,7 @@ mod filter;
 mod gaps;
 mod hits;
 mod indexer;
+mod insights;
 mod memory;
 mod paging;
 mod pending;

@@ -27,6 +27,7 @@ mod files;
 mod import;
 mod inbox;
 mod index_source;
+mod insights;
 mod intake;
 mod kpis;
 mod leader;
@@ -76,6 +77,7 @@ pub use crate::query::facts::*;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
 pub use crate::query::inbox::*;
+pub use crate::query::insights::*;
 pub use crate::query::intake::*;
 pub use crate::query::kpis::*;
 pub use crate::query::leader::*;
@@ -125,7 +127,13 @@ pub struct AnyOutput(WireOutput);
 impl AnyQuery {
     /// Returns whether the query reads every conversation of a period from the index, which can take many seconds.
     pub(crate) fn scans_index(&self) -> bool {
-        matches!(self.0, WireQuery::MeasureConversations(_) | WireQuery::ListMeasured(_))
+        matches!(
+            self.0,
+            WireQuery::MeasureConversations(_)
+                | WireQuery::ListMeasured(_)
+                | WireQuery::SampleConversations(_)
+                | WireQuery::ContactsAtRisk(_)
+        )
     }
 
     /// Returns the output of `answer` if this query has the type `Q`. Lets a test double answer selected queries.
@@ -289,6 +297,7 @@ queries! {
         PolicyVersions: Plain -> Vec<PolicyVersionRecord>,
         Resource: Plain -> Option<ResourceVersion>,
         Resources: Plain -> Vec<ResourceVersion>,
+        ResourceHeads: Plain -> Vec<(String, u64)>,
         ResourceVersions: Plain -> Vec<ResourceVersion>,
         Checkpoint: Plain -> Option<routing::resources::Checkpoint>,
         File: Plain -> Option<FileState>,
@@ -328,6 +337,8 @@ queries! {
         LastChatMessage: Plain -> Option<routing::chat::LastMessage>,
         RecordHeads: Plain -> (u64, Vec<(String, routing::records::RecordHead)>),
         RecordParts: Plain -> Vec<Option<Blob>>,
+        Openings: Scan -> Vec<Option<Opening>>,
+        DescribeConversations: Scan -> Vec<ReportConversation>,
     }
     leader {
         Explain -> RoutingExplanation,
@@ -342,6 +353,9 @@ queries! {
         CountConversations -> Vec<Option<u64>>,
         MeasureConversations -> Measurements,
         ListMeasured -> MeasuredPage,
+        SampleConversations -> ConversationSample,
+        ContactRiskEvidence -> (Vec<crate::measures::RiskEvidence>, bool),
+        ContactsAtRisk -> RiskRanking,
     }
 }
 

@@ -261,7 +261,10 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         Command::Automation(command) => automation_text(command),
         Command::ApplyTurn(turn) => turn_text(turn),
         Command::Import(batch) => batch.conversations.iter_mut().flat_map(imported_text).collect(),
-        Command::Rate { comment, .. } => comment.iter_mut().map(|text| Text(text, REMARK_MAX_BYTES)).collect(),
+        Command::Rate { comment, .. } => comment
+            .iter_mut()
+            .map(|text| Text(text, SURVEY_COMMENT_MAX_BYTES))
+            .collect(),
         Command::Close { disposition, .. } | Command::FinishWrapUp { disposition, .. } => {
             disposition.iter_mut().map(|text| Text(text, NAME_MAX_BYTES)).collect()
         }
@@ -423,7 +426,7 @@ fn imported_text(conversation: &mut ImportedConversation) -> Vec<UserText<'_>> {
         let disposition = summary.disposition.as_mut();
         found.extend(disposition.map(|text| UserText::Text(text, NAME_MAX_BYTES)));
         if let Some((_, Some(comment))) = &mut summary.rating {
-            found.push(UserText::Text(comment, REMARK_MAX_BYTES));
+            found.push(UserText::Text(comment, SURVEY_COMMENT_MAX_BYTES));
         }
         found.extend(summary.contact.iter_mut().flat_map(contact_text));
     }

@@ -8,6 +8,7 @@ pub mod availability;
 pub mod backend;
 pub mod blocklist;
 pub mod callbacks;
+mod churn_risk;
 pub mod classify;
 pub mod commands;
 pub mod companies;

@@ -150,7 +150,7 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     if let Err(problem) = gateway.check_accepting() {
         return problem.into_response();
     }
-    let stranger = gateway.unlisted_origin(&parts.headers);
+    let unlisted_origin = gateway.unlisted_origin(&parts.headers);
     let place = gateway.admission.place(parts.extensions.remove::<ClientInfo>());
     let client = Client::new(gateway.settings.budgets.clone(), ClientAddress::of(&parts.extensions).0);
     let token = token_of(&parts.headers);
@@ -166,7 +166,15 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
             .max_message_size(2 * FRAME_MAX_BYTES)
             .max_frame_size(2 * FRAME_MAX_BYTES)
             .on_upgrade(move |socket| {
-                socket::serve(gateway, Either::Left(socket), token, place, stranger, shutdown, client)
+                socket::serve(
+                    gateway,
+                    Either::Left(socket),
+                    token,
+                    place,
+                    unlisted_origin,
+                    shutdown,
+                    client,
+                )
             }),
         Err(rejection) => Problem::new(rejection.status(), "websocket_expected", rejection.body_text()).into_response(),
     }

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// The maximum size of a decoded image, in bytes. In Base64, it takes half of the size limit of a resource.
+/// The maximum size of a decoded image, in bytes.
 pub const IMAGE_MAX_BYTES: usize = 24 << 10;
 
 /// A PNG, JPEG or WebP image. SVG is excluded because it can contain scripts.

@@ -4,7 +4,7 @@
 //! - [`schema_reader`] validates both formats against the OpenAPI schema.
 //! - [`lint`] finds problems in well-formed policies, and [`diff`] compares two policies.
 //! - [`rules`] evaluates routing rules, and [`calendars`] expands business hours.
-//! - [`articles`] searches the knowledge base, and [`language`] detects the language of a message.
+//! - [`language`] selects a translation by language code.
 //!
 //! # Example
 //!
@@ -32,7 +32,6 @@
 //! This crate does not store or apply configuration, assign conversations to agents, or use the network. Storage
 //! belongs to the `engine` crate, and assignment to `routing`.
 
-pub mod articles;
 pub mod calendars;
 pub mod diff;
 pub mod image;

@@ -17,6 +17,8 @@ use crate::schema_reader::{self, Names, ValidationError};
 use crate::toml_input::Item;
 
 mod agent_status;
+mod ai_agent;
+mod ai_tool;
 mod article;
 mod assistant;
 mod automation_action;
@@ -30,10 +32,12 @@ mod costs;
 mod custom_field;
 mod disposition;
 mod flow;
+mod help_center;
 mod integration;
 mod llm_provider;
 mod mailbox_oauth;
 mod mailbox_sending;
+mod mcp_server;
 mod push;
 mod redaction_rule;
 mod report_schedule;
@@ -53,7 +57,9 @@ mod webrtc;
 mod widget;
 
 pub use agent_status::AgentStatus;
-pub use article::Article;
+pub use ai_agent::{AiAgent, AiOutcome, AiTestCase};
+pub use ai_tool::{AiParameterType, AiTool, AiToolApproval, AiToolHttp, AiToolMcp, AiToolParameter};
+pub use article::{Article, ArticleCategory};
 pub use assistant::Assistant;
 pub use automation_action::AutomationAction;
 pub use automation_rule::{AutomationRule, AutomationTrigger, Macro};
@@ -69,12 +75,15 @@ pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
-    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowChoose, FlowEnd, FlowHandoff, FlowHttpRequest, FlowOption, FlowStep,
+    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowBranch, FlowChoose, FlowEnd, FlowHandoff, FlowHttpRequest,
+    FlowOption, FlowPosition, FlowProblem, FlowStep,
 };
+pub use help_center::HelpCenter;
 pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
 pub use llm_provider::LlmProvider;
 pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
 pub use mailbox_sending::{PlusAddressing, render_signature};
+pub use mcp_server::McpServer;
 pub use push::{ApnsSettings, FcmSettings, PushService};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
@@ -97,7 +106,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 33] = [
+pub const KINDS: [Kind; 38] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -116,7 +125,11 @@ pub const KINDS: [Kind; 33] = [
     Kind::of::<VoiceLine>(),
     Kind::of::<WebRtc>(),
     Kind::of::<Integration>(),
+    Kind::of::<ArticleCategory>(),
     Kind::of::<Article>(),
+    Kind::of::<McpServer>(),
+    Kind::of::<AiTool>(),
+    Kind::of::<AiAgent>(),
     Kind::of::<Flow>(),
     Kind::of::<Bot>(),
     Kind::of::<Assistant>(),
@@ -124,6 +137,7 @@ pub const KINDS: [Kind; 33] = [
     Kind::of::<Survey>(),
     Kind::of::<ContactSegment>(),
     Kind::of::<Widget>(),
+    Kind::of::<HelpCenter>(),
     Kind::of::<BlocklistEntry>(),
     Kind::of::<AutomationRule>(),
     Kind::of::<Macro>(),

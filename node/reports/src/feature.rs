@@ -2,23 +2,28 @@
 
 use std::sync::Arc;
 
+use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::routes;
 use crate::schedule::Scheduler;
+use crate::{insights, routes};
 
 /// The node feature that provides reports on conversations and sends scheduled ones.
 pub struct ReportsFeature;
 
 impl Feature for ReportsFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(insights::EmbeddingCache::default());
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::public()
+        routes::public().merge(insights::public())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        routes::admin()
+        routes::admin().merge(insights::admin())
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

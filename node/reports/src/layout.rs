@@ -90,8 +90,8 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
             &[CriticalFailures, DisputedReviews],
         ],
         ReportKind::Bots => [
-            &[BotConversations, BotResolutionRate, BotHandoffs, BotCsat],
-            &[BotResolved],
+            &[BotConversations, BotResolutionRate, BotHandoffRate, BotCsat],
+            &[BotResolved, BotHandoffs, BotUnresolved, BotUnanswered],
         ],
         ReportKind::Business => [
             &[
@@ -123,9 +123,8 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
     let unit = match metric {
         Created | Answered | Unresolved | Abandoned | Resolved | Transferred | SlaMet | SlaBreached | Ratings
         | NpsAnswers | Promoters | Detractors | Comments | PositiveComments | NegativeComments | BotConversations
-        | BotResolved | BotHandoffs | RecoveredCarts | LostCarts | Reviewed | CriticalFailures | DisputedReviews => {
-            ReportUnit::Count
-        }
+        | BotResolved | BotHandoffs | BotUnresolved | BotUnanswered | RecoveredCarts | LostCarts | Reviewed
+        | CriticalFailures | DisputedReviews => ReportUnit::Count,
         AverageWait
         | WaitP90
         | LongestWait
@@ -142,6 +141,7 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | SlaResolution
         | Csat
         | BotResolutionRate
+        | BotHandoffRate
         | BotCsat
         | ConversionRate
         | ReturnOnInvestment
@@ -189,6 +189,9 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | Detractors
         | NegativeComments
         | BotHandoffs
+        | BotHandoffRate
+        | BotUnresolved
+        | BotUnanswered
         | LostCarts
         | LostCartValue
         | Cost

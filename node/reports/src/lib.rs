@@ -1,4 +1,5 @@
-//! Reports on conversations: their layout and wording, CSV export, and delivery by email.
+//! Reports on conversations: their layout and wording, CSV export, and delivery by email. Also topics, content gaps and
+//! churn risk.
 //!
 //! [`engine::measures`] computes the numbers and their lists. The KPIs per 15-minute interval are served by the `api`
 //! crate.
@@ -6,6 +7,7 @@
 mod email;
 mod export;
 mod feature;
+mod insights;
 mod labels;
 mod layout;
 mod model;

@@ -65,6 +65,8 @@ macro_rules! report_params {
             disposition: Option<String>,
             /// Limits the report to this SLA policy. An empty value selects conversations without one.
             sla: Option<String>,
+            /// Limits the report to this reason for a handoff. An empty value selects conversations without one.
+            handoff_reason: Option<String>,
             $($fields)*
         }
 
@@ -79,6 +81,7 @@ macro_rules! report_params {
                     (ReportDimension::Topic, &self.topic),
                     (ReportDimension::Disposition, &self.disposition),
                     (ReportDimension::Sla, &self.sla),
+                    (ReportDimension::HandoffReason, &self.handoff_reason),
                 ];
                 ReportRequest {
                     report: self.report.unwrap_or_default(),

@@ -1,10 +1,11 @@
 //! Periods of whole local days, and the periods that they are compared with.
 
-use engine::reports::calendar::CalendarInterval;
+use engine::reports::calendar::{self, CalendarInterval};
+use engine::{AppState, query};
 use jiff::ToSpan;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use routing::ids::Millis;
+use routing::ids::{Millis, TenantId};
 use routing::report::{QUARTER_HOUR_MS, quarter_hour_of};
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -56,6 +57,22 @@ impl Period {
             from_ms: midnight(first, zone),
             until_ms: midnight(day_after(last), zone),
         }
+    }
+
+    /// Parses a request's period in the time zone `zone`, or else in the workspace's.
+    pub(crate) async fn load(
+        state: &AppState,
+        tenant: TenantId,
+        from: &str,
+        to: &str,
+        zone: Option<String>,
+    ) -> Result<Self, Problem> {
+        let zone = match zone {
+            Some(zone) => zone,
+            None => state.query(tenant, query::TimeZone).await?,
+        };
+        let zone = calendar::time_zone(Some(zone.as_str()).filter(|name| !name.is_empty()))?;
+        Self::parse(from, to, &zone, runtime::clock::now_ms())
     }
 
     /// Parses two inclusive dates. A running period ends with the current quarter hour.

@@ -4,12 +4,11 @@ use std::cmp::Reverse;
 
 use engine::http::input::page_limit;
 use engine::measures::{CostRates, Measure, MeasureConversations, Measurement, Measurements, ReportMetric, Selection};
-use engine::reports::calendar::{self, CalendarInterval};
+use engine::reports::calendar::CalendarInterval;
 use engine::service::scope::search_scope;
 use engine::{AppState, query};
 use policy::resources::{Costs, ReportDimension, ReportKind, ReportLanguage};
 use protocol::access::Identity;
-use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use crate::labels::{api_name, label};
@@ -51,12 +50,7 @@ impl<'a> Report<'a> {
         identity: &'a Identity,
         request: ReportRequest,
     ) -> Result<Self, Problem> {
-        let zone = match request.time_zone {
-            Some(zone) => zone,
-            None => state.query(identity.tenant, query::TimeZone).await?,
-        };
-        let zone = calendar::time_zone(Some(zone.as_str()).filter(|name| !name.is_empty()))?;
-        let period = Period::parse(&request.from, &request.to, &zone, now_ms())?;
+        let period = Period::load(state, identity.tenant, &request.from, &request.to, request.time_zone).await?;
         let costs = match request.report {
             ReportKind::Business => state.resource(identity.tenant, Costs::NAME).await?,
             _ => None,
@@ -187,7 +181,9 @@ impl<'a> Report<'a> {
                 _ if key.is_empty() => label(language, &format!("none.{by}")),
                 (Some(name), _) => name.clone(),
                 (None, ReportDimension::Agent | ReportDimension::Queue) => label(language, &format!("deleted.{by}")),
-                (None, ReportDimension::Channel) => label(language, &format!("channel.{key}")),
+                (None, ReportDimension::Channel | ReportDimension::HandoffReason) => {
+                    label(language, &format!("{by}.{key}"))
+                }
                 (None, _) => key.clone(),
             },
             key: key.clone(),

@@ -5,6 +5,7 @@
 //! each with its location and a suggested fix.
 
 mod archive;
+pub mod embeddings;
 pub mod kinds;
 pub mod reference;
 pub mod search;
@@ -319,6 +320,8 @@ pub struct NodeConfig {
     pub mail: MailSettings,
     /// The search engine.
     pub search: search::SearchSettings,
+    /// The model for semantic search.
+    pub embeddings: embeddings::EmbeddingSettings,
     /// The log filter and output format.
     pub log: LogSettings,
     /// The settings for exporting OpenTelemetry traces.
@@ -572,6 +575,7 @@ impl<'a> Draft<'a> {
         self.finish_analytics(errors);
         self.finish_mail(errors);
         self.finish_search(errors);
+        self.finish_embeddings(errors);
         self.finish_tls(errors);
         errors.is_empty().then_some(self.config)
     }
@@ -739,6 +743,17 @@ impl<'a> Draft<'a> {
         let (missing, given) = match (&self.config.search.username, &self.config.search.password) {
             (Some(_), None) => ("search.password", "search.username"),
             (None, Some(_)) => ("search.username", "search.password"),
+            _ => return,
+        };
+        let hint = format!("it is required if `{given}` is set");
+        errors.add(self.place_of(given), missing, "missing", hint);
+    }
+
+    fn finish_embeddings(&self, errors: &mut InputErrors) {
+        let settings = &self.config.embeddings;
+        let (missing, given) = match (&settings.model, &settings.url, &settings.api_key) {
+            (None, Some(_), _) => ("embeddings.model", "embeddings.url"),
+            (_, None, Some(_)) => ("embeddings.url", "embeddings.api_key"),
             _ => return,
         };
         let hint = format!("it is required if `{given}` is set");

@@ -17,7 +17,7 @@ const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// The characters to percent-encode in URLs: all except the unreserved ones (RFC 3986, section 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// The request template variables that contain user input. Their values are percent-encoded when inserted into a URL.
-const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
+const BY_PEOPLE: [&str; 7] = ["arguments", "to", "text", "customer", "agent", "attributes", "trusted"];
 /// The longest `Retry-After` delay that is honored from an external service, in seconds.
 const RETRY_AFTER_MAX_S: u64 = 3_600;
 
@@ -30,6 +30,7 @@ pub struct Request {
     headers: Vec<(String, Mapping)>,
     body: Option<Mapping>,
     how: RequestEncoding,
+    method: Option<Method>,
 }
 
 /// The response to a [`Request`].
@@ -72,7 +73,14 @@ impl Request {
             headers: headers.collect::<Result<_, String>>()?,
             body: body.map(|body| expression(body, over)).transpose()?,
             how,
+            method: None,
         })
+    }
+
+    /// Overrides the HTTP method, which otherwise follows from the body and its encoding.
+    #[must_use]
+    pub fn with_method(self, method: Option<Method>) -> Self {
+        Self { method, ..self }
     }
 
     /// Returns whether the URL or body expression uses the variable `name`.
@@ -135,11 +143,12 @@ impl Request {
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             all.map(|(name, value)| (name.as_str(), text(value))).collect()
         };
+        let begin = |default: Method| egress.request(self.method.clone().unwrap_or(default), &url);
         let request = match self.how {
-            _ if self.body.is_none() => egress.request(Method::GET, &url)?,
-            RequestEncoding::Query => egress.request(Method::GET, &url)?.query(&fields()),
-            RequestEncoding::Json => egress.request(Method::POST, &url)?.json(&body),
-            RequestEncoding::Form => egress.request(Method::POST, &url)?.form(&fields()),
+            _ if self.body.is_none() => begin(Method::GET)?,
+            RequestEncoding::Query => begin(Method::GET)?.query(&fields()),
+            RequestEncoding::Json => begin(Method::POST)?.json(&body),
+            RequestEncoding::Form => begin(Method::POST)?.form(&fields()),
         };
         let request = self.with_headers(request, &mut disclosure, over);
         let answer = request.map_err(EgressError::Invalid)?.send().await?;

@@ -11,6 +11,7 @@ pub mod counted;
 mod expiring;
 pub mod inbox;
 pub mod process;
+pub mod retrieval;
 pub mod signals;
 pub mod table;
 #[cfg(test)]
@@ -299,6 +300,16 @@ pub fn bot_turn(outcome: &'static str) {
 /// Counts a request to an LLM provider, by outcome: `answered`, `failed` or `over_budget`.
 pub fn model_call(outcome: &'static str) {
     counter!("kaiwa_llm_requests_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts the input and output tokens of an AI agent's request to its model.
+pub fn ai_tokens(tokens: u64) {
+    counter!("kaiwa_ai_agent_tokens_total").increment(tokens);
+}
+
+/// Counts a call of an AI agent's tool, by outcome: `succeeded`, `rejected`, `failed` or `unknown`.
+pub fn ai_tool_call(outcome: &'static str) {
+    counter!("kaiwa_ai_agent_tool_calls_total", "outcome" => outcome).increment(1);
 }
 
 /// Counts a destination that was refused because it is not public.

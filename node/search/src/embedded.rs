@@ -145,7 +145,11 @@ impl SearchIndex for TantivyIndex {
 
     async fn scan_facts(&self, tenant: TenantId, filter: &Filter, visit: FactsVisitor) -> Result<(), SearchError> {
         let (slot, condition) = (self.slot(tenant), Condition::conversations(filter));
-        let permit = Arc::clone(&self.scans).acquire_owned().await;
+        // Routing reads one contact's facts, and must not wait behind reports.
+        let permit = match filter.is_limited_to_customers() {
+            true => None,
+            false => Some(Arc::clone(&self.scans).acquire_owned().await),
+        };
         run_blocking(SEARCH_NICENESS, move || {
             let _permit = permit;
             slot.run(|index| collector::scan_facts(&index.reader.searcher(), &index.fields, &condition, &*visit))

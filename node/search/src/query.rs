@@ -111,6 +111,18 @@ pub enum Filter {
     },
 }
 
+impl Filter {
+    /// Returns whether only the documents of named customers can match.
+    pub(crate) fn is_limited_to_customers(&self) -> bool {
+        match self {
+            Self::Customer(_) => true,
+            Self::And(all) => all.iter().any(Self::is_limited_to_customers),
+            Self::Or(any) => any.iter().all(Self::is_limited_to_customers),
+            _ => false,
+        }
+    }
+}
+
 /// One of a document's times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TimeField {

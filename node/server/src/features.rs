@@ -11,6 +11,7 @@ use engine::Feature;
 use files::FilesFeature;
 use identity::IdentityFeature;
 use identity::accounts::AccountsFeature;
+use knowledge::KnowledgeFeature;
 use quality::QualityFeature;
 use reports::ReportsFeature;
 use runtime::config::NodeConfig;
@@ -26,6 +27,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec
         Arc::new(StreamsFeature),
         Arc::new(FilesFeature::new(&config.files).context("files.bucket")?),
         Arc::new(ChannelsFeature { lmtp }),
+        Arc::new(KnowledgeFeature::new(&config.embeddings, &config.node.data_dir)),
         Arc::new(AutomationFeature),
         Arc::new(VoiceFeature),
         Arc::new(IdentityFeature::default()),

@@ -80,8 +80,19 @@ async fn rig_with_protocols() -> TestNode {
     rig
 }
 
-/// Returns the OpenAPI document that a node serves.
+/// Returns the OpenAPI document without the gateway's routes, which a [`TestNode`] does not serve.
 fn openapi_document() -> &'static Value {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
+        let mut document = complete_openapi_document().clone();
+        let paths = document["paths"].as_object_mut().unwrap();
+        paths.retain(|path, _| !path.starts_with("/v1/connections"));
+        document
+    });
+    &DOCUMENT
+}
+
+/// Returns the OpenAPI document that a node serves.
+fn complete_openapi_document() -> &'static Value {
     static DESCRIPTION: LazyLock<OpenApiSpec> = LazyLock::new(|| {
         let rig = futures::executor::block_on(TestNode::new(Vec::new()));
         let node = rig.state.extension::<NodeControl>().clone();

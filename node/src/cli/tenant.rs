@@ -28,9 +28,10 @@ use runtime::clock;
 
 /// The number of rows to request per page of a list endpoint.
 const PAGE: usize = 500;
-/// The maximum number of configuration resources to save in one request. A request is replicated as a single
-/// size-limited command, which can hold this many resources of several kilobytes each.
+/// The maximum number of resources in one request.
 const RESOURCES_AT_ONCE: usize = 50;
+/// The size of JSON up to which resources share a request. A request becomes one command of limited size.
+const RESOURCE_BATCH_BYTES: usize = 100 << 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TenantCommand {
@@ -405,7 +406,15 @@ async fn load_resources(
     let changed: Vec<_> = changed
         .filter(|(resource, said)| known.get(resource) != Some(said))
         .collect();
-    for some in changed.chunks(RESOURCES_AT_ONCE).filter(|_| !dry_run) {
+    let mut rest = changed.as_slice();
+    while !dry_run && !rest.is_empty() {
+        let mut bytes = 0;
+        let fitting = rest.iter().take(RESOURCES_AT_ONCE).take_while(|(_, body)| {
+            bytes += body.to_string().len();
+            bytes <= RESOURCE_BATCH_BYTES
+        });
+        let (some, later) = rest.split_at(fitting.count().max(1));
+        rest = later;
         let change = |(resource, said): &&(ResourceId, Value)| json!({ "kind": resource.kind, "name": resource.name, "resource": said });
         let changes: Vec<Value> = some.iter().map(change).collect();
         let body = json!({ "changes": changes, "note": "kaiwa tenant load" });

@@ -4,15 +4,22 @@
 //! hands off to a human agent or ends. The interpreter collects actions without applying them, so live conversations
 //! and flow tests can share it.
 
+mod answers;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use engine::AppState;
+use engine::measures::{HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE};
 use engine::service::reads::load_secrets;
-use policy::language::{is_greeting, pick};
-use policy::resources::{Flow, FlowAnswerType, FlowHttpRequest, FlowStep};
+use engine::{AppState, query};
+use knowledge::article_url;
+use knowledge::retrieval::{self, ArticleHit, Scope, Search};
+use nlu::reply::{has_topic, is_greeting, is_thanks};
+use policy::language::pick;
+use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep};
+use routing::command::Body;
 use routing::features::FlowState;
 use routing::turn::{BotOutcome, MESSAGES_MAX};
 use runtime::http_client::{Request, expression};
@@ -20,11 +27,11 @@ use runtime::problem::Problem;
 use runtime::template_secrets::TemplateSecrets;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use text::template;
+use text::{markdown, template};
 use tokio::time::{Instant, timeout_at};
 
+use super::notices::Notice;
 use super::talk::BotTurn;
-use crate::knowledge_base::{self, UNANSWERED};
 
 /// The maximum number of steps in one turn. A flow that exceeds it is assumed to loop.
 const STEPS_MAX: usize = 200;
@@ -47,11 +54,39 @@ impl From<String> for FlowStop {
     }
 }
 
+impl From<Problem> for FlowStop {
+    fn from(problem: Problem) -> Self {
+        Self::Cluster(problem)
+    }
+}
+
+/// The circumstances of one turn.
+#[derive(Clone, Copy)]
+pub(crate) struct Environment {
+    /// Whether the handoff queue is open.
+    pub open: bool,
+    /// Whether the handoff queue is open and has an available human agent.
+    pub staffed: bool,
+    /// The total time for HTTP requests.
+    pub timeout: Duration,
+}
+
+/// The result of one turn.
+pub(crate) struct Outcome {
+    /// The state for the next turn, or the reason why the flow failed.
+    pub state: Result<FlowState, String>,
+    /// The indexes of the steps that ran, in order.
+    pub path: Vec<usize>,
+    /// The last article that was sent.
+    pub article: Option<ArticleHit>,
+}
+
 struct FlowRun<'a> {
     state: &'a AppState,
     flow: &'a Flow,
-    /// The `(open, staffed)` status of the queue that receives handoffs to human agents.
-    people: (bool, bool),
+    environment: Environment,
+    path: Vec<usize>,
+    article: Option<ArticleHit>,
     deadline: Instant,
     lookups: usize,
     /// Whether this is the flow's first turn. If so, the bot has asked nothing yet, and the customer's message is not
@@ -59,43 +94,46 @@ struct FlowRun<'a> {
     is_first: bool,
     /// Whether the customer's message is only a greeting.
     is_greeting: bool,
-    place: FlowState,
-    talk: &'a mut BotTurn,
+    progress: FlowState,
+    turn: &'a mut BotTurn,
 }
 
-/// Runs one turn of `flow`, adds its actions to `talk`, and returns the state for the next turn.
-///
-/// `people` holds two flags: whether the handoff queue is open, and whether it is staffed. `place` is the flow's state
-/// after the previous turn, and `within` limits the time for HTTP requests.
-///
-/// The outer `Result` reports a cluster failure, and the inner one reports a failure of the flow.
+/// Runs one turn of `flow` from the state that the previous turn `saved`, and adds its actions to `turn`. An error is a
+/// cluster failure.
 pub(crate) async fn run(
     state: &AppState,
     flow: &Flow,
-    people: (bool, bool),
-    (place, within): (Option<FlowState>, Duration),
-    talk: &mut BotTurn,
-) -> Result<Result<FlowState, String>, Problem> {
-    let waited = place.is_some();
+    environment: Environment,
+    saved: Option<FlowState>,
+    turn: &mut BotTurn,
+) -> Result<Outcome, Problem> {
+    let waited = saved.is_some();
     let mut run = FlowRun {
         state,
         flow,
-        people,
-        deadline: Instant::now() + within,
+        environment,
+        path: Vec::new(),
+        article: None,
+        deadline: Instant::now() + environment.timeout,
         lookups: 0,
         is_first: !waited,
-        is_greeting: is_greeting(&talk.text()),
-        place: place.unwrap_or_default(),
-        talk,
+        is_greeting: is_greeting(&turn.text()),
+        progress: saved.unwrap_or_default(),
+        turn,
     };
-    match run.steps(waited).await {
-        Ok(()) => Ok(Ok(FlowState {
+    let state = match Box::pin(run.steps(waited)).await {
+        Ok(()) => Ok(FlowState {
             answers: run.answers(),
-            ..run.place
-        })),
-        Err(FlowStop::Flow(why)) => Ok(Err(format!("flow step {} failed: {why}", run.place.step + 1))),
-        Err(FlowStop::Cluster(problem)) => Err(problem),
-    }
+            ..run.progress
+        }),
+        Err(FlowStop::Flow(why)) => Err(format!("flow step {} failed: {why}", run.progress.step + 1)),
+        Err(FlowStop::Cluster(problem)) => return Err(problem),
+    };
+    Ok(Outcome {
+        state,
+        path: run.path,
+        article: run.article,
+    })
 }
 
 fn written(value: &Value) -> String {
@@ -118,56 +156,81 @@ impl FlowRun<'_> {
                 .or_else(|| step.choose.as_ref()?.save_to.as_ref())
         });
         let answers: BTreeMap<_, _> = names
-            .filter_map(|name| self.talk.attributes.get_key_value(name))
+            .filter_map(|name| self.turn.attributes.get_key_value(name))
             .collect();
         STANDARD.encode(Sha256::digest(cluster::codec::encode(&answers)))
     }
 
     async fn steps(&mut self, mut waited: bool) -> Result<(), FlowStop> {
-        if waited && self.place.answers != self.answers() {
+        let current = self.flow.steps.get(self.progress.step).filter(|_| waited);
+        self.path.extend(current.map(|_| self.progress.step));
+        // An option such as "Talk to an agent" leads where the flow's author wants it to.
+        let choose = current.and_then(|step| step.choose.as_ref());
+        if self.turn.requests_human() && !choose.is_some_and(|choose| answers::repeats_option(choose, self.turn)) {
+            self.turn.hand_off_on_request();
+            return Ok(());
+        }
+        if waited && self.progress.answers != self.answers() {
             return Err("a customer's saved answer was modified after the flow validated it"
                 .to_owned()
                 .into());
         }
         for _ in 0..=STEPS_MAX {
-            let Some(step) = self.flow.steps.get(self.place.step) else {
-                self.talk.moves.then = BotOutcome::Handoff {
-                    queue: self.talk.people,
-                    agent: None,
-                };
+            let Some(step) = self.flow.steps.get(self.progress.step) else {
+                self.hand_off();
                 return Ok(());
             };
             let next = match std::mem::take(&mut waited) {
-                true => self.handle_answer(step)?,
+                true if step.article.is_some() => self.answer_from_articles(step).await?,
+                true => self.handle_answer(step).await?,
                 false => self.enter(step).await?,
             };
             match next {
-                _ if self.talk.moves.messages.len() > MESSAGES_MAX => break,
-                Some(next) => (self.place.step, self.place.tries) = (next, 0),
+                _ if self.turn.moves.messages.len() > MESSAGES_MAX => break,
+                Some(next) => (self.progress.step, self.progress.tries) = (next, 0),
                 None => return Ok(()),
             }
             // Each step compiles its expressions, so yield to keep a long flow from starving other tasks.
             tokio::task::yield_now().await;
         }
-        self.talk.moves.messages.clear();
+        self.turn.moves.messages.clear();
         Err(format!("the flow exceeded {STEPS_MAX} steps or {MESSAGES_MAX} messages without asking a question").into())
     }
 
+    /// Hands off as the flow intends. Reports attribute it to an earlier unanswered question, if there was one.
+    fn hand_off(&mut self) {
+        let reason = if self.turn.attributes.contains_key(UNHELPFUL_ARTICLE) {
+            HandoffReason::NotHelpful
+        } else if self.turn.attributes.contains_key(UNANSWERED) {
+            HandoffReason::NoAnswer
+        } else {
+            HandoffReason::Planned
+        };
+        self.turn.hand_off(reason);
+    }
+
+    /// Evaluates a condition. As in routing rules, a condition on a missing attribute is false.
+    fn holds(&self, condition: &str) -> bool {
+        self.value(condition, &Value::Null) == Ok(json!(true))
+    }
+
+    /// Returns the index of the step called `name`, or else of the following step.
     fn to(&self, name: Option<&String>) -> Option<usize> {
         Some(
             name.and_then(|name| self.flow.step(name))
-                .unwrap_or(self.place.step + 1),
+                .unwrap_or(self.progress.step + 1),
         )
     }
 
-    /// Returns the current values of the variables that flow expressions can use, in the order of [`Flow::OVER`].
+    /// Returns the current values of the variables that flow expressions can use, in the order of [`Flow::VARIABLES`].
     fn values(&self) -> [Value; 7] {
-        let ([attributes, trusted], (open, staffed)) = (self.talk.known(), self.people);
+        let [attributes, trusted] = self.turn.known();
+        let Environment { open, staffed, .. } = self.environment;
         [
             attributes,
             trusted,
-            json!(self.talk.channel),
-            json!(self.talk.text()),
+            json!(self.turn.channel),
+            json!(self.turn.text()),
             json!(self.is_greeting),
             json!(open),
             json!(staffed),
@@ -176,7 +239,7 @@ impl FlowRun<'_> {
 
     fn value(&self, text: &str, answer: &Value) -> Result<Value, String> {
         let values = self.values();
-        let over: Vec<_> = Flow::OVER
+        let over: Vec<_> = Flow::VARIABLES
             .into_iter()
             .zip(&values)
             .chain([("answer", answer)])
@@ -190,13 +253,13 @@ impl FlowRun<'_> {
     fn set(&mut self, all: &BTreeMap<String, String>, answer: &Value) -> Result<(), String> {
         for (name, text) in all {
             let value = self.value(text, answer)?;
-            self.talk.set(format!("staff.{name}"), value)?;
+            self.turn.set(format!("staff.{name}"), value)?;
         }
         Ok(())
     }
 
     fn say(&mut self, texts: &BTreeMap<String, String>, step: &FlowStep) -> Result<(), String> {
-        let language = &self.talk.language;
+        let language = &self.turn.language;
         let Some(text) = pick(texts, language) else {
             return Ok(());
         };
@@ -204,44 +267,40 @@ impl FlowRun<'_> {
         let choices: Vec<_> = options
             .map(|one| pick(&one.label, language).unwrap_or(&one.value).to_owned())
             .collect();
-        let [attributes, _] = self.talk.known();
+        let [attributes, _] = self.turn.known();
         let message = template::render(text, &attributes).map_err(|error| error.to_string())?;
-        self.talk.say(&message, &choices);
+        self.turn.say(&message, &choices);
         Ok(())
     }
 
     /// Executes `step` and returns the index of the next step, or `None` if the turn is over.
     async fn enter(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
-        // As in routing rules, a condition on a missing attribute is false.
-        if step
-            .when
-            .as_ref()
-            .is_some_and(|when| self.value(when, &Value::Null) != Ok(json!(true)))
-        {
+        if step.when.as_ref().is_some_and(|when| !self.holds(when)) {
             return Ok(self.to(None));
         }
+        self.path.push(self.progress.step);
         self.set(&step.set, &Value::Null)?;
         let next = self.to(step.next.as_ref());
         if let Some(ask) = step.ask.as_ref().filter(|ask| ask.skip_if_known) {
-            let [attributes, trusted] = self.talk.known();
+            let [attributes, trusted] = self.turn.known();
             // Take an answer from the first message only if its format is distinctive. A plain number or text is
             // ambiguous.
             let is_distinct = self.is_first && (ask.pattern.is_some() || ask.r#type == FlowAnswerType::Email);
-            let told = || ask.answer(&self.talk.text()).filter(|_| is_distinct);
-            if let Some(known) = ask.answer(&written(&attributes[&ask.save_to])).or_else(told) {
+            let mut candidates = vec![written(&attributes[&ask.save_to])];
+            candidates.extend(is_distinct.then(|| self.turn.text()));
+            if let Some(known) = self.extract(ask, &candidates).await? {
                 if trusted.get(&ask.save_to).is_none() {
-                    self.talk.set(ask.save_to.clone(), known)?;
+                    self.turn.set(ask.save_to.clone(), known)?;
                 }
                 return Ok(next);
             }
         }
         self.say(&step.say, step)?;
-        if let Some(article) = &step.article {
-            return Ok(if self.article().await? {
-                next
-            } else {
-                self.to(Some(&article.on_no_match))
-            });
+        if step.article.is_some() {
+            return self.answer_from_articles(step).await;
+        }
+        if let Some(branch) = step.branch.iter().find(|branch| self.holds(&branch.when)) {
+            return Ok(self.to(Some(&branch.next)));
         }
         if let Some(call) = &step.http_request {
             self.lookups += 1;
@@ -254,8 +313,9 @@ impl FlowRun<'_> {
             };
         }
         if let Some(to) = &step.handoff {
-            self.talk.moves.then = BotOutcome::Handoff {
-                queue: to.queue.unwrap_or(self.talk.people),
+            self.hand_off();
+            self.turn.moves.then = BotOutcome::Handoff {
+                queue: to.queue.unwrap_or(self.turn.people),
                 agent: to.agent,
             };
         } else if let Some(end) = &step.end {
@@ -264,10 +324,10 @@ impl FlowRun<'_> {
                     .value(text, &Value::Null)?
                     .as_u64()
                     .filter(|stars| (1..=5).contains(stars));
-                self.talk.moves.rating =
+                self.turn.moves.rating =
                     Some(rating.ok_or_else(|| format!("the rating `{text}` is not an integer from 1 to 5"))? as u8);
             }
-            self.talk.moves.then = BotOutcome::Close {
+            self.turn.moves.then = BotOutcome::Close {
                 resolved: !end.unresolved,
             };
         } else if step.ask.is_none() && step.choose.is_none() {
@@ -276,76 +336,138 @@ impl FlowRun<'_> {
         Ok(None)
     }
 
+    /// Returns the first valid answer to `ask` in `candidates`.
+    async fn extract(&self, ask: &FlowAsk, candidates: &[String]) -> Result<Option<Value>, Problem> {
+        let zone = match ask.r#type {
+            FlowAnswerType::Date => Some(self.state.query(self.turn.tenant, query::TimeZone).await?),
+            _ => None,
+        };
+        let zone = engine::reports::calendar::time_zone(zone.as_deref()).unwrap_or(jiff::tz::TimeZone::UTC);
+        let now =
+            jiff::Timestamp::from_millisecond(runtime::clock::now_ms() as i64).map_err(|_| Problem::internal())?;
+        let today = now.to_zoned(zone).date();
+        Ok(candidates
+            .iter()
+            .find_map(|text| answers::extract(ask, text, &self.turn.language, today)))
+    }
+
     /// Processes the customer's answer to the question that `step` asked. Returns the index of the next step if the
     /// answer is valid.
     ///
-    /// If the customer sent several messages, their combined text is tried first. Each message is then tried on its
-    /// own, newest first.
-    fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
-        let said: Vec<String> = [self.talk.text()]
-            .into_iter()
-            .chain(self.talk.messages.iter().rev().cloned())
-            .collect();
+    /// If the customer sent several messages, their combined text is tried first, and then each one, newest first.
+    async fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
+        let mut candidates = vec![self.turn.text()];
+        candidates.extend(self.turn.messages.iter().rev().cloned());
+        candidates.dedup();
         if let Some(ask) = &step.ask
-            && let Some(answer) = said.iter().find_map(|text| ask.answer(text))
+            && let Some(answer) = self.extract(ask, &candidates).await?
         {
             // Omit the `staff.` prefix, so that integrations do not treat an address that the customer typed as
             // verified.
-            self.talk.set(ask.save_to.clone(), answer)?;
+            self.turn.set(ask.save_to.clone(), answer)?;
             return Ok(self.to(step.next.as_ref()));
         }
         if let Some(choose) = &step.choose
-            && let Some(option) = said.iter().find_map(|text| choose.chosen(text))
+            && let Some(option) = answers::selected(self.state, choose, self.turn).await
         {
             if let Some(into) = &choose.save_to {
-                self.talk.set(into.clone(), json!(option.value))?;
+                self.turn.set(into.clone(), json!(option.value))?;
             }
-            self.talk.vote = option
+            self.turn.vote = option
                 .helpful
-                .and_then(|helped| Some((self.place.article.take()?, helped)));
-            if let Some((_, false)) = self.talk.vote {
-                self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?;
+                .and_then(|helped| Some((self.progress.article.take()?, helped)));
+            if let Some((article, false)) = self.turn.vote.clone() {
+                self.turn.set(UNHELPFUL_ARTICLE.to_owned(), json!(article))?;
+                self.turn.set(UNANSWERED.to_owned(), json!(self.progress.question))?;
             }
             return Ok(self.to(option.next.as_ref().or(step.next.as_ref())));
         }
-        self.place.tries += 1;
-        let retry = step
-            .ask
-            .as_ref()
-            .map(|ask| &ask.retry)
-            .filter(|retry| !retry.is_empty());
-        match self.place.tries < ATTEMPTS_MAX {
-            true => self.say(retry.unwrap_or(&step.say), step)?,
-            false => self
-                .talk
-                .hand_off_with_error("the bot did not understand the customer's answers"),
+        let on_other = step.choose.as_ref().and_then(|choose| choose.on_other.as_ref());
+        if on_other.is_some() && has_topic(&self.turn.text()) {
+            return Ok(self.to(on_other));
         }
+        self.ask_again(step)?;
         Ok(None)
     }
 
-    async fn article(&mut self) -> Result<bool, FlowStop> {
-        let question = self.talk.text();
-        let found = knowledge_base::search(self.state, self.talk.tenant, (&question, &self.talk.language), false);
-        let best = found.await.map_err(FlowStop::Cluster)?.into_iter().next();
-        self.place.question =
-            question[..question.floor_char_boundary(QUESTION_MAX_BYTES)].replace(char::is_control, " ");
-        match &best {
-            Some(best) => self.talk.say(&format!("{}\n\n{}", best.title, best.text), &[]),
-            None if is_greeting(&question) => {}
-            None => self.talk.set(UNANSWERED.to_owned(), json!(self.place.question))?,
+    fn ask_again(&mut self, step: &FlowStep) -> Result<(), String> {
+        self.progress.tries += 1;
+        if self.progress.tries >= ATTEMPTS_MAX {
+            let why = "the bot did not understand the customer's answers";
+            self.turn.hand_off_with_note(HandoffReason::NotUnderstood, why);
+            return Ok(());
         }
-        self.place.article = best.map(|best| best.name);
-        Ok(self.place.article.is_some())
+        if let Some(ask) = step.ask.as_ref().filter(|ask| !ask.retry.is_empty()) {
+            return self.say(&ask.retry, step);
+        }
+        // "Let me try" was understood. It only does not answer the question yet.
+        if step.ask.is_some() || has_topic(&self.turn.text()) {
+            self.turn.say_notice(Notice::NotUnderstood);
+        }
+        self.say(&step.say, step)
+    }
+
+    /// Sends the article that answers the customer's message, if one reaches the confidence threshold.
+    async fn answer_from_articles(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
+        if self.is_greeting || is_thanks(&self.turn.text()) {
+            // There is no question yet, so the step waits for one.
+            if step.say.is_empty() || self.turn.moves.messages.is_empty() {
+                self.turn.say_notice(Notice::Greeting);
+            }
+            return Ok(None);
+        }
+        let question = self.turn.text();
+        let search = Search {
+            scope: Scope::Answers,
+            limit: 1,
+            ..Search::new(&question, &self.turn.language)
+        };
+        let best = retrieval::search(self.state, self.turn.tenant, search).await?.pop();
+        self.progress.question =
+            question[..question.floor_char_boundary(QUESTION_MAX_BYTES)].replace(char::is_control, " ");
+        let previous = self.progress.article.take();
+        match best {
+            // The customer rephrased the question instead of rating the article. Sending it again would not help.
+            Some(hit) if previous.as_ref() == Some(&hit.name) => {
+                self.turn.set(UNHELPFUL_ARTICLE.to_owned(), json!(hit.name))?
+            }
+            Some(hit) => {
+                self.send_article(hit).await?;
+                return Ok(self.to(step.next.as_ref()));
+            }
+            None => self.turn.set(UNHELPFUL_ARTICLE.to_owned(), Value::Null)?,
+        }
+        self.turn.set(UNANSWERED.to_owned(), json!(self.progress.question))?;
+        if let Some(name) = step.article.as_ref().and_then(|article| article.on_no_match.as_ref()) {
+            return Ok(self.to(Some(name)));
+        }
+        self.turn.say_notice(Notice::NoAnswer);
+        self.turn
+            .hand_off_with_note(HandoffReason::NoAnswer, "no article answers the customer's question");
+        Ok(None)
+    }
+
+    async fn send_article(&mut self, hit: ArticleHit) -> Result<(), Problem> {
+        let title = markdown::escape(&hit.title);
+        let heading = match article_url(self.state, self.turn.tenant, &hit.name, &hit.language).await? {
+            Some(url) => format!("[**{title}**](<{url}>)"),
+            None => format!("**{title}**"),
+        };
+        self.turn.moves.messages.push(Body {
+            media_type: markdown::MEDIA_TYPE.to_owned(),
+            text: format!("{heading}\n\n{}", hit.text),
+        });
+        self.progress.article = Some(hit.name.clone());
+        self.article = Some(hit);
+        Ok(())
     }
 
     async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), FlowStop> {
         let named = &self.flow.secrets;
-        let found = load_secrets(self.state, self.talk.tenant, named.values().map(String::as_str))
-            .await
-            .map_err(FlowStop::Cluster)?;
+        let found = load_secrets(self.state, self.turn.tenant, named.values().map(String::as_str)).await?;
         let secrets = TemplateSecrets::new(named, |name| found.get(name).cloned());
         let values = self.values();
-        let over: Vec<_> = Flow::OVER
+        let over: Vec<_> = Flow::VARIABLES
             .into_iter()
             .zip(&values)
             .chain([("secrets", secrets.placeholders())])

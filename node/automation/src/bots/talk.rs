@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use engine::measures::{HANDOFF_REASON, HandoffReason};
 use engine::message_text::{RICH, text_and_choices};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
@@ -10,8 +11,10 @@ use routing::command::{Author, Body, Value as AttributeValue};
 use routing::event::{Entry, EntryKind};
 use routing::ids::{QueueId, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
-use routing::turn::{BotActions, BotOutcome};
+use routing::turn::{BotActions, BotOutcome, MESSAGES_MAX};
 use serde_json::{Value, json};
+
+use super::notices::Notice;
 
 /// The inputs of one bot turn and the actions collected so far.
 pub(crate) struct BotTurn {
@@ -66,22 +69,46 @@ impl BotTurn {
         });
     }
 
-    /// Hands the conversation off to a human agent after an error, with `why` in an internal note. The bot's pending
-    /// messages are kept, and its other pending actions are discarded.
-    pub(crate) fn hand_off_with_error(&mut self, why: &str) {
-        self.moves = BotActions {
-            messages: std::mem::take(&mut self.moves.messages),
-            ..given_up(self.people, why)
+    /// Adds a built-in message, unless the turn has no room for it.
+    pub(crate) fn say_notice(&mut self, notice: Notice) {
+        if self.moves.messages.len() < MESSAGES_MAX {
+            self.say(notice.text(&self.language), &[]);
+        }
+    }
+
+    /// Ends the turn with a handoff to the bot's handoff queue, and records the reason for reports.
+    pub(crate) fn hand_off(&mut self, reason: HandoffReason) {
+        self.attributes
+            .insert(HANDOFF_REASON.to_owned(), attribute(reason.as_str()));
+        self.moves.then = BotOutcome::Handoff {
+            queue: self.people,
+            agent: None,
         };
     }
-}
 
-pub(crate) fn given_up(queue: QueueId, why: &str) -> BotActions {
-    let note = format!("Handed off by the bot: {why:.500}.");
-    BotActions {
-        note: Some(Text::plain(&note).into()),
-        then: BotOutcome::Handoff { queue, agent: None },
-        ..BotActions::default()
+    /// Hands off where the bot's author did not plan it. Tells the customer, and leaves `why` in an internal note. Pending
+    /// messages are kept, and other pending actions are discarded.
+    pub(crate) fn hand_off_with_note(&mut self, reason: HandoffReason, why: &str) {
+        self.moves = BotActions {
+            messages: std::mem::take(&mut self.moves.messages),
+            note: Some(Text::plain(format!("Handed off by the bot: {why:.500}.")).into()),
+            ..BotActions::default()
+        };
+        self.say_notice(Notice::Handoff);
+        self.hand_off(reason);
+    }
+
+    pub(crate) fn hand_off_with_error(&mut self, why: &str) {
+        self.hand_off_with_note(HandoffReason::Error, why);
+    }
+
+    /// Returns whether one of the customer's new messages asks for a human agent.
+    pub(crate) fn requests_human(&self) -> bool {
+        self.messages.iter().any(|text| nlu::handoff::requests_human(text))
+    }
+
+    pub(crate) fn hand_off_on_request(&mut self) {
+        self.hand_off_with_note(HandoffReason::Requested, "the customer requested a human agent");
     }
 }
 

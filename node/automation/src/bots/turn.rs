@@ -1,50 +1,35 @@
 //! Runs one turn of a bot in a conversation.
 //!
-//! A turn reads the customer's new messages and gets a response from the bot's flow or webhook. It then submits the
-//! whole response to the state machine as one command.
+//! A turn reads the customer's new messages and gets a response from the bot's flow, AI agent or webhook. It then
+//! submits the whole response to the state machine as one command.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::executor::CommandExecutor;
+use engine::measures::HANDOFF_REASON;
 use engine::{AppState, query};
-use policy::language::{detect, folded, is_code};
+use policy::language::is_code;
 use policy::resources::{Bot, Flow, id_of};
 use protocol::attribute::origin::for_rules;
-use routing::command::{Command, Value as AttributeValue};
+use routing::command::{Author, Command, Value as AttributeValue};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::features::{BotState, RunningFlow};
-use routing::ids::{AgentId, ConversationId, FileId, Seq, TenantId};
+use routing::ids::{AgentId, ConversationId, FileId, QueueId, Seq, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::{Classification, Selector};
-use routing::turn::{BotActions, BotOutcome, Turn};
+use routing::turn::{BotActions, BotOutcome, MESSAGES_MAX, Turn};
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use super::talk::{BotTurn, given_up, message_text};
-use super::{flow, webhook};
-use crate::knowledge_base;
+use super::notices::Notice;
+use super::talk::{BotTurn, message_text};
+use super::{ai_agent, flow, webhook};
 
 /// The maximum number of recent transcript entries that a bot or language model receives.
 const RECENT_ENTRIES_MAX: usize = 60;
-/// Keywords that trigger a handoff to a human agent when one of them is the customer's entire message. They are needed
-/// because most channels have no button for requesting a human.
-const HANDOFF_KEYWORDS: [&str; 12] = [
-    "human",
-    "agent",
-    "person",
-    "operator",
-    "talk to a person",
-    "オペレーター",
-    "担当者",
-    "担当者と話す",
-    "mitarbeiter",
-    "agente",
-    "人工",
-    "상담원",
-];
 
 /// Returns the language code in the conversation's `language` attribute, or `en` if it is missing or invalid.
 pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str {
@@ -52,6 +37,25 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str
         Some(AttributeValue::Text(code)) if is_code(code) => code,
         _ => "en",
     }
+}
+
+/// Detects the language of `text` on the blocking pool, so that other conversations' messages do not wait for it.
+pub(crate) async fn detect_language(text: &str) -> Option<&'static str> {
+    let text = text.to_owned();
+    tokio::task::spawn_blocking(move || nlu::language::detect(&text))
+        .await
+        .ok()?
+}
+
+/// Returns the language in which a bot answers a conversation that begins with `text`.
+pub(super) async fn reply_language(text: &str, attributes: &BTreeMap<String, AttributeValue>) -> String {
+    // The attribute can be more specific than the detected language, as `zh-Hant` is.
+    let stated = language_of(attributes);
+    detect_language(text)
+        .await
+        .filter(|code| stated.split('-').next() != Some(*code))
+        .unwrap_or(stated)
+        .to_owned()
 }
 
 /// Returns the most recent transcript entries up to `view.last_seq`, oldest first.
@@ -147,19 +151,21 @@ async fn answer(
     let progress = resumed_state(view, agent, &entries);
     let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
     let waits = progress.is_some() && said.is_empty();
-    let mut progress = progress.unwrap_or_else(|| BotState {
-        bot: agent,
-        read: 0,
-        language: detect(&said.join("\n"))
-            .unwrap_or(language_of(&view.attributes))
-            .to_owned(),
-        flow: None,
-    });
+    let is_farewell = progress.is_none() && only_thanks(agent, &entries, &said);
+    let mut progress = match progress {
+        Some(progress) => progress,
+        None => BotState {
+            bot: agent,
+            read: 0,
+            language: reply_language(&said.join("\n"), &view.attributes).await,
+            flow: None,
+        },
+    };
     let mut talk = BotTurn {
         tenant,
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
-        people: bot.handoff_queue,
+        people: bot.handoff_queue.or(view.queue).ok_or_else(Problem::internal)?,
         messages: said,
         attributes: (*view.attributes).clone(),
         moves: BotActions::default(),
@@ -172,24 +178,85 @@ async fn answer(
             return Ok(Some(Duration::from_millis(left_ms)));
         }
         talk.moves.then = BotOutcome::Close { resolved: false };
-    } else if requests_human(&talk) {
-        talk.hand_off_with_error("the customer requested a human agent");
-    } else if bot.url.is_some() {
+    } else if view.selectors.contains(&Selector::not_a_bot()) {
+        // A reservation for the bot overrides the selector that **Talk to a person** adds.
+        talk.hand_off_on_request();
+    } else if is_farewell {
+        talk.moves.then = BotOutcome::Close { resolved: true };
+    } else if progress.flow.is_some() || bot.flow.is_some() {
+        failed = follow(state, &bot, view, &mut progress, &mut talk).await?.err();
+    } else if let Some(name) = &bot.ai_agent {
+        failed = ai_agent::take_turn(state, name, view, &entries, &mut talk).await?.err();
+    } else if talk.requests_human() {
+        talk.hand_off_on_request();
+    } else {
         failed = webhook::request_turn(state, &bot, (view, &entries), &mut talk)
             .await?
             .err();
-    } else {
-        failed = follow(state, &bot, view, &mut progress, &mut talk).await?.err();
+    }
+    if let Some(why) = &failed {
+        talk.hand_off_with_error(why);
+    }
+    if !bot.queues.is_empty() {
+        announce_closed_queue(state, view, &mut talk).await?;
     }
     progress.read = view.last_seq;
     talk.moves.state = Some(progress);
-    propose(state, (agent, view), talk, failed).await?;
+    propose(state, (agent, view), talk, failed.is_some()).await?;
     Ok(Some(Duration::ZERO))
 }
 
-pub(crate) fn requests_human(talk: &BotTurn) -> bool {
-    let asks = |text: &String| HANDOFF_KEYWORDS.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
-    talk.messages.iter().any(asks)
+/// Returns whether `messages` only thank `bot` for its last message. Such a reply reopens a closed conversation, but must
+/// not start the dialog again.
+fn only_thanks(bot: AgentId, entries: &[Entry], messages: &[String]) -> bool {
+    let last_author = entries.iter().rev().find_map(|entry| match &entry.kind {
+        EntryKind::Message {
+            author: Author::Agent { agent, .. },
+            ..
+        } => Some(Some(*agent)),
+        EntryKind::Moved { .. } => Some(None),
+        _ => None,
+    });
+    last_author == Some(Some(bot)) && nlu::reply::is_thanks(&messages.join("\n"))
+}
+
+/// Returns what the conversation would find if it were handed off to `queue`.
+async fn human_availability(
+    state: &AppState,
+    tenant: TenantId,
+    view: &ConversationView,
+    queue: QueueId,
+) -> Result<query::QueueAvailability, Problem> {
+    // The bot may be a member of the same queue, and must not count as its staff.
+    let question = query::Availability {
+        channel: view.channel.clone(),
+        classification: Box::new(Classification {
+            queues: vec![queue],
+            required: view.required.clone(),
+            selectors: view.selectors.iter().cloned().chain([Selector::not_a_bot()]).collect(),
+            ..Classification::default()
+        }),
+    };
+    state.query(tenant, question).await
+}
+
+/// If the turn hands off to a closed queue, adds the offline message that the customer would have received without the bot.
+async fn announce_closed_queue(state: &AppState, view: &ConversationView, talk: &mut BotTurn) -> Result<(), Problem> {
+    let BotOutcome::Handoff { queue, .. } = talk.moves.then else {
+        return Ok(());
+    };
+    // A deleted queue is reported when the turn is proposed.
+    let prospect = match human_availability(state, talk.tenant, view, queue).await {
+        Err(problem) if problem.code == "unknown_queue" => return Ok(()),
+        result => result?.prospect,
+    };
+    if !prospect.open && talk.moves.messages.len() < MESSAGES_MAX {
+        match prospect.text.filter(|text| !text.is_empty()) {
+            Some(text) => talk.say(&text, &[]),
+            None => talk.say_notice(Notice::Closed),
+        }
+    }
+    Ok(())
 }
 
 /// Runs one turn of the bot's flow and updates `progress`. The outer `Result` reports a cluster failure, and the inner
@@ -209,33 +276,29 @@ async fn follow(
     let found = state
         .query(talk.tenant, query::Resource { id: resource, version })
         .await?;
-    // The bot may be a member of the same queue, and must not count as its staff.
-    let question = query::Availability {
-        channel: view.channel.clone(),
-        classification: Box::new(Classification {
-            queues: vec![bot.handoff_queue],
-            required: view.required.clone(),
-            selectors: view.selectors.iter().cloned().chain([Selector::not_a_bot()]).collect(),
-            ..Classification::default()
-        }),
-    };
-    let people = state.query(talk.tenant, question).await?;
+    let people = human_availability(state, talk.tenant, view, talk.people).await?;
     let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
     let Some((version, flow)) = read else {
         return Ok(Err(format!("the flow `{name}` no longer exists or is invalid")));
     };
     // A closed queue may redirect new conversations to another queue that is open.
-    let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.handoff_queue);
-    let within = Duration::from_millis(bot.timeout_ms);
-    let at = flow::run(state, &flow, (open, open && people.staffed), (at, within), talk).await?;
-    Ok(at.map(|state| progress.flow = Some(RunningFlow { name, version, state })))
+    let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == talk.people);
+    let environment = flow::Environment {
+        open,
+        staffed: open && people.staffed,
+        timeout: Duration::from_millis(bot.timeout_ms),
+    };
+    let outcome = flow::run(state, &flow, environment, at, talk).await?;
+    Ok(outcome
+        .state
+        .map(|state| progress.flow = Some(RunningFlow { name, version, state })))
 }
 
 async fn propose(
     state: &AppState,
     (agent, view): (AgentId, &ConversationView),
     mut talk: BotTurn,
-    failed: Option<String>,
+    failed: bool,
 ) -> Result<(), Problem> {
     let (tenant, conversation) = (talk.tenant, view.conversation);
     let take = |after, attributes, moves| {
@@ -250,11 +313,8 @@ async fn propose(
         };
         state.backend.command(tenant, None, Command::ApplyTurn(Box::new(turn)))
     };
-    if let Some(why) = &failed {
-        talk.hand_off_with_error(why);
-    }
     let mut outcome = match talk.moves.then {
-        _ if failed.is_some() => "failed",
+        _ if failed => "failed",
         BotOutcome::Wait => "answered",
         BotOutcome::Handoff { .. } => "handoff",
         BotOutcome::Close { .. } => "closed",
@@ -267,12 +327,26 @@ async fn propose(
         .collect();
     // A failed turn skips the check for new messages. Otherwise a customer who keeps writing would delay their own
     // handoff.
-    match take(failed.is_none().then_some(view.last_seq), changes, talk.moves).await {
+    match take(
+        (!failed).then_some(view.last_seq),
+        changes,
+        std::mem::take(&mut talk.moves),
+    )
+    .await
+    {
         // New messages arrived in the meantime. The next turn answers all of them together.
         Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
         Err(EngineError::Rejected(why)) => {
-            let moves = given_up(talk.people, &format!("the bot's response was rejected: {why}"));
-            take(None, BTreeMap::new(), moves).await?;
+            talk.hand_off_with_error(&format!("the bot's response was rejected: {why}"));
+            let reason = BTreeMap::from([(HANDOFF_REASON.to_owned(), talk.attributes.remove(HANDOFF_REASON))]);
+            match take(None, reason, talk.moves.clone()).await {
+                // The conversation may have no room for another attribute or message.
+                Err(EngineError::Rejected(_)) => {
+                    talk.moves.messages.clear();
+                    take(None, BTreeMap::new(), talk.moves).await?
+                }
+                taken => taken?,
+            };
             outcome = "failed";
         }
         taken => _ = taken?,
@@ -282,7 +356,7 @@ async fn propose(
         tracing::warn!(%tenant, %agent, %conversation, "bot turn failed and was handed off; see the note in the conversation");
     }
     match talk.vote {
-        Some((article, helped)) => knowledge_base::vote(state, tenant, &article, helped).await,
+        Some((article, helped)) => knowledge::votes::vote(state, tenant, &article, helped).await,
         None => Ok(()),
     }
 }

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable};
+use engine::measures::HandoffReason;
 use engine::message_text::full_text;
 use engine::{AppState, interactive, query};
+use knowledge::retrieval::{self, Scope, Search};
 use policy::resources::{Bot, Flow, Secret};
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
@@ -22,7 +24,6 @@ use tokio::time::timeout;
 use webhooks::sending::signed;
 
 use super::talk::{BotTurn, message_text};
-use crate::knowledge_base;
 
 const RESPONSE_MAX_BYTES: usize = 96 << 10;
 /// The delay before the first retry of a failed request to a bot's webhook. It doubles with each further retry.
@@ -70,7 +71,11 @@ pub(super) async fn request_turn(
     let secret: Option<Secret> = state
         .resource(tenant, bot.secret.as_deref().unwrap_or_default())
         .await?;
-    let articles = knowledge_base::search(state, tenant, (&text, &talk.language), false).await?;
+    let search = Search {
+        scope: Scope::Answers,
+        ..Search::new(&text, &talk.language)
+    };
+    let articles = retrieval::search(state, tenant, search).await?;
     let (messages, answers) = history(entries, view.features.bot.as_ref().map_or(0, |saved| saved.read));
     let body = json!({
         "conversation": view.conversation, "customer": view.customer, "channel": talk.channel, "language": talk.language,
@@ -97,7 +102,7 @@ pub(super) async fn request_turn(
         talk.moves.then = BotOutcome::Close { resolved: true };
     }
     let Some(to) = reply.handoff else { return Ok(Ok(())) };
-    let (mut queue, mut agent) = (bot.handoff_queue, None);
+    let (mut queue, mut agent) = (talk.people, None);
     if let Some(name) = to.queue {
         let all = state.query(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
@@ -109,6 +114,7 @@ pub(super) async fn request_turn(
         let found = state.query(tenant, query::AgentByName(name)).await?;
         agent = found.map(|found| found.agent);
     }
+    talk.hand_off(HandoffReason::Planned);
     talk.moves.then = BotOutcome::Handoff { queue, agent };
     Ok(Ok(()))
 }

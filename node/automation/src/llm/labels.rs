@@ -8,7 +8,7 @@ use engine::AppState;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
 use engine::service::commands::{ContinueTarget, Start};
-use policy::language::detect;
+use knowledge::intents;
 use protocol::attribute::origin::for_rules;
 use routing::event::ConversationView;
 use routing::ids::{CustomerId, TenantId};
@@ -19,9 +19,11 @@ use routing::turn::{INTENT, LABELED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{LlmClient, Prompt, llm_unavailable};
 use crate::bots::talk::attribute;
+use crate::bots::turn::detect_language;
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
@@ -97,7 +99,7 @@ impl LlmClient<'_> {
     ///
     /// A message that continues an open conversation reuses that conversation's labels. This saves a model call, and
     /// the routing rules see the same labels as for the first message.
-    pub(crate) async fn label(&self, start: &mut Start) -> Result<(), Problem> {
+    pub(crate) async fn label(&self, state: &AppState, start: &mut Start) -> Result<(), Problem> {
         match self.under_way(start).await? {
             Some(view) => {
                 let label = |name: &str| Some((name.to_owned(), view.attributes.get(name)?.clone()));
@@ -105,7 +107,7 @@ impl LlmClient<'_> {
                     .attributes
                     .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
             }
-            None => self.relabel(start).await,
+            None => self.relabel(state, start).await,
         }
         Ok(())
     }
@@ -127,7 +129,7 @@ impl LlmClient<'_> {
 
     /// Detects the language, intent and sentiment of the first message, and stores them as conversation attributes.
     /// Values set by staff or by the customer's token take precedence.
-    async fn relabel(&self, start: &mut Start) {
+    async fn relabel(&self, state: &AppState, start: &mut Start) {
         let has_room = start.attributes.len() + LABELS.len() <= ALL_ATTRIBUTES_MAX;
         let Some(text) = start
             .message
@@ -140,11 +142,18 @@ impl LlmClient<'_> {
         let is_open = |start: &Start, name: &str| !for_rules(&start.attributes).1.contains_key(name);
         if self.settings.detect_language
             && is_open(start, "language")
-            && let Some(language) = detect(&text)
+            && let Some(language) = detect_language(&text).await
         {
             start.attributes.insert(LANGUAGE.to_owned(), attribute(language));
         }
         let (set, mut wanted) = (&self.settings, Vec::new());
+        let deadline = Instant::now() + Duration::from_millis(set.classification_timeout_ms);
+        let mut records = Vec::new();
+        if !set.intent_examples.is_empty() && is_open(start, "intent") {
+            let record = self.label_by_examples(state, &text, start).await;
+            start.attributes.insert(LABELED.to_owned(), attribute(&record));
+            records.push(record);
+        }
         if !set.intents.is_empty() {
             let meanings: Vec<_> = set
                 .intents
@@ -173,7 +182,7 @@ impl LlmClient<'_> {
             return;
         }
         let asked = self.labels(&start.customer, vec![text], &wanted);
-        let record = match tokio::time::timeout(Duration::from_millis(set.classification_timeout_ms), asked).await {
+        let record = match timeout_at(deadline, asked).await {
             Ok(Ok((labels, by))) => {
                 let known = labels
                     .iter()
@@ -193,7 +202,37 @@ impl LlmClient<'_> {
                 )
             }
         };
-        start.attributes.insert(LABELED.to_owned(), attribute(&record));
+        records.push(record);
+        start
+            .attributes
+            .insert(LABELED.to_owned(), attribute(&records.join("; ")));
+    }
+
+    /// Sets the intent whose examples match `text`, and returns an explanation. If none matches, the intent is `other`,
+    /// unless the language model has intents to choose from.
+    async fn label_by_examples(&self, state: &AppState, text: &str, start: &mut Start) -> String {
+        let limit = Duration::from_millis(self.settings.classification_timeout_ms);
+        let examples = &self.settings.intent_examples;
+        // The other half of the time is left for the fallback to keywords, and for the language model.
+        let classified = intents::classify_within(state, self.tenant, examples, text, limit / 2);
+        match timeout(limit, Box::pin(classified)).await {
+            Ok(Ok(Some(found))) if found.confident => {
+                start.attributes.insert(INTENT.to_owned(), attribute(&found.label));
+                format!(
+                    "{}: matched examples with {:.0}% confidence",
+                    found.label,
+                    found.confidence * 100.0
+                )
+            }
+            Ok(Ok(_)) => {
+                if self.settings.intents.is_empty() {
+                    start.attributes.insert(INTENT.to_owned(), attribute(OTHER));
+                }
+                "no intent's examples matched".to_owned()
+            }
+            Ok(Err(problem)) => format!("examples not compared: {}", problem.detail),
+            Err(_) => format!("examples not compared within {} ms", limit.as_millis()),
+        }
     }
 
     /// Raises a new conversation's priority to `negative_sentiment_priority` if the language model classified its first
@@ -229,7 +268,7 @@ impl Labeler for LlmLabeler {
         start: &mut Start,
     ) -> Result<(), Problem> {
         match LlmClient::of(state, tenant, assistant) {
-            Some(helper) => helper.label(start).await,
+            Some(helper) => helper.label(state, start).await,
             None => Ok(()),
         }
     }

@@ -33,3 +33,16 @@ document.addEventListener("click", (event) => {
 });
 addEventListener("popstate", show);
 show();
+
+const fetchToken = () => fetch("/shop/token").then((response) => response.text());
+
+async function setSignedIn(signedIn) {
+  const command = signedIn ? ["identify", await fetchToken(), fetchToken] : ["signOut"];
+  window.kaiwa.push(command);
+  sessionStorage.setItem("member", signedIn ? "yes" : "");
+  $("member").hidden = !signedIn;
+  $("sign-in").textContent = signedIn ? "Sign out" : "Sign in to try the AI agent";
+}
+
+$("sign-in").addEventListener("click", () => setSignedIn($("member").hidden));
+if (sessionStorage.getItem("member")) setSignedIn(true);

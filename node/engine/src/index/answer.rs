@@ -17,8 +17,8 @@ use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::{filter, hits};
 use crate::query::{
-    AnyOutput, AnyQuery, CountConversations, FoundContacts, IndexReport, IndexStatus, ListMeasured,
-    MeasureConversations, Query, Search, SearchContacts,
+    AnyOutput, AnyQuery, ContactRiskEvidence, ContactsAtRisk, CountConversations, FoundContacts, IndexReport,
+    IndexStatus, ListMeasured, MeasureConversations, Query, SampleConversations, Search, SearchContacts,
 };
 
 async fn count_documents(index: &dyn SearchIndex, tenant: TenantId) -> Option<(u64, u64)> {
@@ -69,6 +69,21 @@ impl Indexer {
             let found = self.list_measured(source, tenant, request.clone()).await;
             metrics::index_query("reports", started.elapsed());
             return found.map(ListMeasured::wrap_output);
+        }
+        if let Some(request) = SampleConversations::from_any(query) {
+            let found = self.sample(source, tenant, request.clone()).await;
+            metrics::index_query("reports", started.elapsed());
+            return found.map(SampleConversations::wrap_output);
+        }
+        if let Some(request) = ContactsAtRisk::from_any(query) {
+            let found = self.contacts_at_risk(source, tenant, request.clone()).await;
+            metrics::index_query("reports", started.elapsed());
+            return found.map(ContactsAtRisk::wrap_output);
+        }
+        if let Some(request) = ContactRiskEvidence::from_any(query) {
+            let found = self.risk_evidence(source, tenant, request.clone()).await;
+            metrics::index_query("churn_risk", started.elapsed());
+            return found.map(ContactRiskEvidence::wrap_output);
         }
         let Some(request) = IndexStatus::from_any(query) else {
             return Err(EngineError::Internal("this query does not use the index".to_owned()));

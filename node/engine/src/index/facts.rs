@@ -9,11 +9,16 @@ use routing::sla::SlaMetric;
 use runtime::error::EngineError;
 use runtime::limits::ORDER_TOTAL_MAX;
 
-use crate::measures::{BotFacts, Facts, Wait};
+use crate::measures::{
+    BotFacts, Facts, HANDOFF_REASON, HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE, Wait, is_angry,
+    mentions_cancellation,
+};
 use crate::query::{Replica, conversation_summary};
 
 /// The attribute in which the widget reports the value of the visitor's cart.
 const CART_TOTAL: &str = "cart_total";
+/// The attribute that the state sets when a customer requests a handoff.
+const HUMAN_REQUESTED: &str = "wants_person";
 const TOPIC: &str = "topic";
 const TOPIC_CHARS: usize = 100;
 /// How soon after a reopening a customer's message counts as its cause.
@@ -37,10 +42,18 @@ pub(super) struct FactsBuilder {
     closed_at_ms: Option<Millis>,
     reopened_at_ms: Option<Millis>,
     is_reopened: bool,
+    mentions_cancellation: bool,
 }
 
 impl FactsBuilder {
     pub(super) fn add(&mut self, entry: &Entry) {
+        if let EntryKind::Message {
+            author: Author::Customer,
+            body,
+        } = &entry.kind
+        {
+            self.mentions_cancellation |= mentions_cancellation(&body.text);
+        }
         match &entry.kind {
             EntryKind::Message { author, .. }
             | EntryKind::File {
@@ -94,23 +107,34 @@ impl FactsBuilder {
             if is_bot(*agent) {
                 let bot = bot.get_or_insert(BotFacts {
                     agent: *agent,
-                    is_handed_off: false,
+                    handoff: None,
+                    is_waiting: false,
                     handle_ms: 0,
                 });
                 bot.handle_ms += end.as_ref().map_or(0, |(at_ms, _)| at_ms.saturating_sub(*since_ms));
-                bot.is_handed_off |= end
-                    .as_ref()
-                    .is_some_and(|(_, reason)| *reason != UnassignReason::Closed);
+                bot.handoff = bot.handoff.or(match end {
+                    None | Some((_, UnassignReason::Closed)) => None,
+                    Some((_, UnassignReason::Transferred)) => Some(HandoffReason::Planned),
+                    Some((_, UnassignReason::Reassigned | UnassignReason::Scheduled)) => Some(HandoffReason::TakenOver),
+                    Some(_) => Some(HandoffReason::Error),
+                });
             } else {
                 if matches!(end, Some((_, UnassignReason::Transferred))) {
                     transferred_by.get_or_insert(*agent);
                 }
                 if let Some(bot) = &mut bot {
-                    bot.is_handed_off = true;
+                    bot.handoff.get_or_insert(HandoffReason::TakenOver);
                 }
             }
         }
-        (bot, transferred_by)
+        // An imported conversation has only its last assignment, so an earlier bot shows only by its reply.
+        let earlier_bot = self.responder.filter(|agent| is_bot(*agent)).map(|agent| BotFacts {
+            agent,
+            handoff: Some(HandoffReason::Planned),
+            is_waiting: false,
+            handle_ms: 0,
+        });
+        (bot.or(earlier_bot), transferred_by)
     }
 
     /// Returns `None` for a conversation that reports leave out.
@@ -165,7 +189,14 @@ impl FactsBuilder {
             rating: feedback.rating.or(view.rating),
             nps: feedback.nps,
             has_comments: !feedback.comments.is_empty(),
-            bot,
+            mentions_cancellation: self.mentions_cancellation,
+            is_angry: is_angry(&view.attributes),
+            has_unanswered: view.attributes.contains_key(UNANSWERED),
+            bot: bot.map(|bot| BotFacts {
+                handoff: bot.handoff.map(|apparent| handoff_reason(view, apparent)),
+                is_waiting: last_bot.is_some(),
+                ..bot
+            }),
             review: feedback.review,
             cart: attributes.get(CART_TOTAL).copied().and_then(amount),
             orders: feedback.orders,
@@ -182,6 +213,23 @@ impl FactsBuilder {
             contact: replica.contact_hash(&view.customer)?,
             id: view.conversation,
         }))
+    }
+}
+
+/// Refines the reason that the transcript suggests with what the bot or the customer recorded.
+fn handoff_reason(view: &ConversationView, apparent: HandoffReason) -> HandoffReason {
+    let recorded = match view.attributes.get(HANDOFF_REASON) {
+        Some(Value::Text(name)) => HandoffReason::from_name(name),
+        _ => None,
+    };
+    let has = |name: &str| view.attributes.contains_key(name);
+    match recorded.unwrap_or(apparent) {
+        HandoffReason::Planned if recorded.is_none() && has(HUMAN_REQUESTED) => HandoffReason::Requested,
+        // A bot that hands off clears its state.
+        HandoffReason::Planned if recorded.is_none() && view.features.bot.is_some() => HandoffReason::TakenOver,
+        HandoffReason::Planned if has(UNHELPFUL_ARTICLE) => HandoffReason::NotHelpful,
+        HandoffReason::Planned if has(UNANSWERED) => HandoffReason::NoAnswer,
+        reason => reason,
     }
 }
 

@@ -18,12 +18,12 @@ use super::pending::Coverage;
 use super::source::ReplicaSource;
 use super::writer::TenantIndex;
 use super::{filter, hits};
-use crate::measures::{Context, Facts, Measure, MeasureConversations, Measurements, ReportMetric, Selection, Tally};
+use crate::measures::{Context, Facts, Measure, MeasureConversations, Measurements, Selection, Tally};
 use crate::query::{ListMeasured, MeasuredPage, Replica, ReportConversation, ReportListOrder};
 use crate::reports::within;
 
 /// A tenant's index, once it is current.
-struct Scanner<'a> {
+pub(super) struct Scanner<'a> {
     index: &'a dyn SearchIndex,
     state: Arc<TenantIndex>,
     tenant: TenantId,
@@ -31,7 +31,7 @@ struct Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    async fn fold<T: Send + 'static>(
+    pub(super) async fn fold<T: Send + 'static>(
         &self,
         filter: &Filter,
         initial: T,
@@ -53,7 +53,7 @@ impl Scanner<'_> {
             .ok_or_else(|| EngineError::Internal("the search index has invalid facts; run `kaiwa reindex`".to_owned()))
     }
 
-    fn is_incomplete(&self) -> bool {
+    pub(super) fn is_incomplete(&self) -> bool {
         self.was_incomplete || is_incomplete(&self.state, |progress| progress.lacks_conversations)
     }
 }
@@ -67,7 +67,7 @@ fn between(field: TimeField, from_ms: Millis, until_ms: Millis) -> Filter {
 }
 
 /// Returns the filter for the conversations that can count in a report.
-fn candidates(selection: &Selection) -> Filter {
+pub(super) fn candidates(selection: &Selection) -> Filter {
     let times =
         [TimeField::Started, TimeField::Closed].map(|field| between(field, selection.from_ms, selection.until_ms));
     Filter::And(vec![Filter::Or(times.into()), filter::in_queues(&selection.queues)])
@@ -81,7 +81,30 @@ struct Match {
 }
 
 impl Indexer {
-    async fn prepare_scan(
+    /// Waits until the index covers the events up to the feed position `feed`.
+    pub(super) async fn scanner(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        feed: u64,
+    ) -> Result<Scanner<'_>, EngineError> {
+        // A message can be a first response, so deferred text matters too.
+        let wanted = Coverage {
+            metadata: feed,
+            text: feed,
+            contacts: 0,
+        };
+        let (index, state) = self.wait_for(source, tenant, wanted).await?;
+        let was_incomplete = is_incomplete(&state, |progress| progress.lacks_conversations);
+        Ok(Scanner {
+            index,
+            state,
+            tenant,
+            was_incomplete,
+        })
+    }
+
+    pub(super) async fn prepare_scan(
         &self,
         source: &impl ReplicaSource,
         tenant: TenantId,
@@ -101,24 +124,8 @@ impl Indexer {
             (tenant.feed().1, context)
         };
         let (feed, mut context) = source.read(tenant, move |replica| replica.with_tenant(read)).await?;
-        // A message can be a first response, so deferred text matters too.
-        let wanted = Coverage {
-            metadata: feed,
-            text: feed,
-            contacts: 0,
-        };
-        let (index, state) = self.wait_for(source, tenant, wanted).await?;
-        let was_incomplete = is_incomplete(&state, |progress| progress.lacks_conversations);
-        let scanner = Scanner {
-            index,
-            state,
-            tenant,
-            was_incomplete,
-        };
-        if measures
-            .iter()
-            .any(|measure| measure.metric == ReportMetric::FirstContactResolution)
-        {
+        let scanner = self.scanner(source, tenant, feed).await?;
+        if measures.iter().any(|measure| measure.metric.depends_on_repeats()) {
             // A repeat contact counts in whichever queue it arrives.
             let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
             let later = between(TimeField::Started, context.selection.from_ms, until_ms);
@@ -261,24 +268,7 @@ fn load(
     let Some(view) = view.filter(|view| request.scope.as_ref().is_none_or(|scope| scope.includes(view))) else {
         return Ok(None);
     };
-    let summary = replica.summary(&view, request.reader)?;
-    let feedback = replica.combined_feedback(found.id)?;
-    Ok(Some(ReportConversation {
-        id: found.id,
-        number: view.number,
-        value: found.value,
-        title: view
-            .subject()
-            .map(str::to_owned)
-            .or(summary.preview.map(|preview| preview.text)),
-        contact_name: summary.contact_name,
-        status: view.status,
-        channel: view.channel.0.clone(),
-        queue: view.queue,
-        assignee: view.assignee,
-        started_at_ms: view.started_at_ms,
-        rating: feedback.rating.or(view.rating),
-        nps: feedback.nps,
-        comments: feedback.comments,
-    }))
+    replica
+        .report_conversation(&view, request.reader, found.value)
+        .map(Some)
 }

@@ -64,6 +64,14 @@ impl Context {
             ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),
             ReportDimension::Queue => return visit(facts.queue.map_or("", |id| id.written(&mut buffer))),
             ReportDimension::Channel => return visit(&facts.channel),
+            ReportDimension::HandoffReason => {
+                return visit(
+                    facts
+                        .bot
+                        .and_then(|bot| bot.handoff)
+                        .map_or("", |reason| reason.as_str()),
+                );
+            }
             ReportDimension::Team => match agent.and_then(|id| self.teams.get(&id)) {
                 Some(teams) if facts.team.is_none() => teams,
                 _ => facts.team.as_slice(),

@@ -4,6 +4,8 @@ use routing::contacts::ReviewResult;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use serde::{Deserialize, Serialize};
 
+use super::handoff::HandoffReason;
+
 /// A conversation's row of facts. After changing it, increment `VERSION` in `node/search/src/record.rs`, so that indexes
 /// are rebuilt.
 ///
@@ -32,6 +34,10 @@ pub(crate) struct Facts {
     pub rating: Option<u8>,
     pub nps: Option<u8>,
     pub has_comments: bool,
+    pub mentions_cancellation: bool,
+    pub is_angry: bool,
+    /// Whether a bot recorded a question that the articles did not answer.
+    pub has_unanswered: bool,
     pub bot: Option<BotFacts>,
     pub review: Option<ReviewResult>,
     /// The value of the customer's cart, unless it is empty.
@@ -62,7 +68,9 @@ pub(crate) struct Wait {
 pub(crate) struct BotFacts {
     /// The first bot that was assigned.
     pub agent: AgentId,
-    pub is_handed_off: bool,
+    pub handoff: Option<HandoffReason>,
+    /// Whether the bot's last turn left it waiting for the customer.
+    pub is_waiting: bool,
     pub handle_ms: u64,
 }
 

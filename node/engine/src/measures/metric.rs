@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::context::Context;
-use super::facts::Facts;
+use super::facts::{BotFacts, Facts};
 
 /// A metric of conversations. Each report includes the definitions of its metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -51,6 +51,9 @@ pub enum ReportMetric {
     BotResolved,
     BotHandoffs,
     BotResolutionRate,
+    BotHandoffRate,
+    BotUnresolved,
+    BotUnanswered,
     BotCsat,
     ConversionRate,
     Orders,
@@ -102,6 +105,8 @@ impl ReportMetric {
             | Self::BotConversations
             | Self::BotResolved
             | Self::BotHandoffs
+            | Self::BotUnresolved
+            | Self::BotUnanswered
             | Self::RecoveredCarts
             | Self::LostCarts
             | Self::Orders
@@ -125,6 +130,7 @@ impl ReportMetric {
             | Self::Csat
             | Self::Nps
             | Self::BotResolutionRate
+            | Self::BotHandoffRate
             | Self::BotCsat
             | Self::ConversionRate
             | Self::QualityScore
@@ -135,6 +141,14 @@ impl ReportMetric {
             Self::LongestWait => Aggregate::Percentile(100),
             Self::ReturnOnInvestment => Aggregate::PerCost,
         }
+    }
+
+    /// Returns whether the metric needs [`Context::starts`].
+    pub(crate) fn depends_on_repeats(self) -> bool {
+        matches!(
+            self,
+            Self::FirstContactResolution | Self::BotResolved | Self::BotResolutionRate | Self::BotUnresolved
+        )
     }
 
     /// Returns the time at which a conversation counts.
@@ -164,6 +178,9 @@ impl ReportMetric {
             | Self::BotResolved
             | Self::BotHandoffs
             | Self::BotResolutionRate
+            | Self::BotHandoffRate
+            | Self::BotUnresolved
+            | Self::BotUnanswered
             | Self::BotCsat => facts.bot.map(|bot| bot.agent),
             Self::QualityScore
             | Self::Reviewed
@@ -222,8 +239,8 @@ impl Measure {
             .wait
             .filter(|wait| wait.is_answered)
             .map(|wait| wait.duration_ms as f64);
-        let finished_bot = facts.bot.filter(|bot| bot.is_handed_off || has_ended);
-        let bot_resolved = finished_bot.map(|bot| !bot.is_handed_off && facts.resolution_ms.is_some());
+        let finished_bot = facts.bot.filter(|bot| bot.handoff.is_some() || has_ended);
+        let bot_resolved = || finished_bot.map(|bot| is_resolved_by(bot, facts, context));
         let lost_cart = facts.cart.filter(|_| has_ended && !has_order);
         match self.metric {
             Metric::Created => count_if(true),
@@ -267,12 +284,15 @@ impl Measure {
                 count_if(facts.has_comments && (matches!(facts.rating, Some(..=3)) || matches!(facts.nps, Some(..=6))))
             }
             Metric::BotConversations => count_if(facts.bot.is_some()),
-            Metric::BotResolved => count_if(bot_resolved?),
-            Metric::BotHandoffs => count_if(facts.bot?.is_handed_off),
-            Metric::BotResolutionRate => share(bot_resolved?),
+            Metric::BotResolved => count_if(bot_resolved()?),
+            Metric::BotHandoffs => count_if(facts.bot?.handoff.is_some()),
+            Metric::BotHandoffRate => share(finished_bot?.handoff.is_some()),
+            Metric::BotUnresolved => count_if(finished_bot?.handoff.is_none() && !bot_resolved()?),
+            Metric::BotUnanswered => count_if(facts.has_unanswered),
+            Metric::BotResolutionRate => share(bot_resolved()?),
             Metric::BotCsat => facts
                 .bot
-                .filter(|bot| !bot.is_handed_off)
+                .filter(|bot| bot.handoff.is_none())
                 .and(share(facts.rating? >= 4)),
             Metric::ConversionRate => (has_order || answered_wait.is_some()).then_some(f64::from(has_order)),
             Metric::Orders => has_order.then_some(facts.orders.len() as f64),
@@ -289,4 +309,14 @@ impl Measure {
             Metric::DisputedReviews => count_if(facts.review?.disputed),
         }
     }
+}
+
+/// Returns whether a bot resolved a conversation alone. A customer who leaves or falls silent was not necessarily helped.
+fn is_resolved_by(bot: BotFacts, facts: &Facts, context: &Context) -> bool {
+    let was_helped = match facts.rating {
+        Some(4..) => true,
+        Some(..=2) => false,
+        _ => facts.is_resolved_by_agent && !bot.is_waiting && !facts.has_unanswered,
+    };
+    was_helped && bot.handoff.is_none() && !context.has_repeat(facts)
 }

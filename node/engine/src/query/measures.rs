@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use routing::contacts::{FeedbackKind, ReviewResult};
+use routing::event::ConversationView;
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId, CustomerId, QueueId};
 use runtime::error::EngineError;
@@ -107,6 +108,34 @@ pub(crate) struct CombinedFeedback {
 }
 
 impl Replica<'_> {
+    pub(crate) fn report_conversation(
+        &self,
+        view: &ConversationView,
+        reader: ListReader,
+        value: f64,
+    ) -> Result<ReportConversation, EngineError> {
+        let summary = self.summary(view, reader)?;
+        let feedback = self.combined_feedback(view.conversation)?;
+        Ok(ReportConversation {
+            id: view.conversation,
+            number: view.number,
+            value,
+            title: view
+                .subject()
+                .map(str::to_owned)
+                .or(summary.preview.map(|preview| preview.text)),
+            contact_name: summary.contact_name,
+            status: view.status,
+            channel: view.channel.0.clone(),
+            queue: view.queue,
+            assignee: view.assignee,
+            started_at_ms: view.started_at_ms,
+            rating: feedback.rating.or(view.rating),
+            nps: feedback.nps,
+            comments: feedback.comments,
+        })
+    }
+
     pub(crate) fn combined_feedback(&self, id: ConversationId) -> Result<CombinedFeedback, EngineError> {
         let mut all = CombinedFeedback::default();
         for (_, feedback) in self.feedback(id, !self.is_active_and_local(id)?)? {

@@ -59,6 +59,22 @@ impl Resources {
     }
 }
 
+/// Returns the name and current version of every resource of one kind, ordered by name. It reads no bodies.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResourceHeads {
+    /// The kind, such as `article`.
+    pub kind: String,
+}
+
+impl ResourceHeads {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<(String, u64)>, EngineError> {
+        replica.with_tenant(|tenant| {
+            let heads = tenant.resources(&self.kind, "");
+            heads.map(|(id, version)| (id.name.clone(), version)).collect()
+        })
+    }
+}
+
 /// Returns a page of a resource's versions, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ResourceVersions {
@@ -106,7 +122,7 @@ impl Replica<'_> {
         page_read(rows, limit)
     }
 
-    fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
+    pub(super) fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
         let row = self.get(RESOURCES, &resource_key(self.tenant, id, version))?;
         row.map(|row| read_plain(&row)).transpose().map_err(internal)
     }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use policy::resources::{Assistant, Resource as _};
+use policy::resources::{Assistant, Bot, Resource as _};
 use policy::rules::fallback;
 use routing::command::Principal;
 use routing::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
 use routing::resources::ResourceVersion;
 use routing::settings::{AgentSettings, Classification, PolicyVersion, QueueSettings, Rule};
 use routing::state::Tenant;
-use routing::view::QueueView;
+use routing::view::{Presence, QueueView};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +82,8 @@ pub struct RuleSet {
     pub retention: Vec<ResourceVersion>,
     /// The configuration of the tenant's AI assistant, if any. If there are several, this is the first by name.
     pub assistant: Option<ResourceVersion>,
+    /// The agent ID and configuration of each hosted bot that is available, ordered by name.
+    pub bots: Vec<(AgentId, ResourceVersion)>,
 }
 
 impl Rules {
@@ -96,8 +98,24 @@ impl Rules {
             fallback,
             retention: replica.retention_rules()?,
             assistant: replica.resources(Assistant::KIND, "", 1)?.pop(),
+            bots: available_bots(replica)?,
         })
     }
+}
+
+fn available_bots(replica: &Replica<'_>) -> Result<Vec<(AgentId, ResourceVersion)>, EngineError> {
+    let available: Vec<_> = replica.with_tenant(|tenant| {
+        let bots = tenant.resources(Bot::KIND, "").filter_map(|(id, version)| {
+            let view = tenant.agent(tenant.agent_named(&id.name)?)?;
+            (view.settings.is_bot() && view.presence == Presence::Available).then(|| (view.agent, id.clone(), version))
+        });
+        bots.collect()
+    })?;
+    let mut bots = Vec::new();
+    for (agent, id, version) in available {
+        bots.extend(replica.resource(&id, version)?.map(|bot| (agent, bot)));
+    }
+    Ok(bots)
 }
 
 /// Returns the active routing policy and the settings of all agents.

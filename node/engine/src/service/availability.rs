@@ -16,7 +16,7 @@ use crate::query::{self, QueueAvailability};
 /// The opening hours, staffing and estimated wait for a conversation that starts now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Availability {
-    /// Whether the queue is open now.
+    /// Whether the queue is open now, or a bot answers in it.
     pub open: bool,
     /// The next opening time, in Unix milliseconds. Present only if the queue is closed and the time is known.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,6 +37,17 @@ pub struct Availability {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
 }
+
+/// A bot answers at once, whether or not human agents are working.
+const ANSWERED_BY_BOT: Availability = Availability {
+    open: true,
+    opens_at_ms: None,
+    can_wait: true,
+    staffed: true,
+    p50_ms: Some(0),
+    p90_ms: Some(0),
+    text: None,
+};
 
 impl From<QueueAvailability> for Availability {
     fn from(newcomer: QueueAvailability) -> Self {
@@ -72,10 +83,19 @@ pub async fn prospect(
     let classification = state
         .classify(identity, &mut start, &RoutingOverrides::default())
         .await?;
+    let preferred = classification.preferred_agent.as_ref().map(|preferred| preferred.agent);
     let question = query::Availability {
         channel: start.channel,
         classification: Box::new(classification),
     };
     let newcomer = state.query(identity.tenant, question).await?;
-    Ok(newcomer.into())
+    let availability = Availability::from(newcomer);
+    let is_full = availability.open && (!availability.can_wait || availability.text.is_some());
+    if let Some(agent) = preferred.filter(|_| !is_full) {
+        let bots = state.query(identity.tenant, query::Rules).await?.bots;
+        if bots.iter().any(|(bot, _)| *bot == agent) {
+            return Ok(ANSWERED_BY_BOT);
+        }
+    }
+    Ok(availability)
 }

@@ -3,19 +3,23 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use policy::resources::RetentionRule;
+use policy::resources::{Bot, RetentionRule};
 use policy::rules::{Classified, ClassifyError, RoutingOverrides, split_draw};
-use routing::ids::TenantId;
+use routing::channels::AUTOMATIC;
+use routing::ids::{AgentId, TenantId};
 use routing::keys::RuleNumber;
 use routing::resources::ResourceVersion;
-use routing::settings::Classification;
+use routing::settings::{Classification, Preference, Selector};
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use super::AppState;
 use super::commands::{Start, log_failed_rules};
+use super::{AppState, churn_risk};
 use crate::metadata::ClusterMetadata;
 use crate::query;
+
+/// How long a new conversation is reserved for a bot before human agents can take it. It outlasts a failover.
+const BOT_WAIT_MS: u64 = 30_000;
 
 /// A hook that adds attributes, such as language and intent, to a new conversation before the routing rules run. A
 /// feature installs it as an `Arc<dyn Labeler>`.
@@ -69,10 +73,15 @@ pub async fn classify(
         fallback,
         retention,
         assistant,
+        bots,
     } = rule_set;
     let labeler = assistant.as_ref().zip(state.extensions.get::<Arc<dyn Labeler>>());
     if let Some((assistant, labeler)) = labeler {
         labeler.label(state, tenant, assistant, start).await?;
+    }
+    if churn_risk::is_needed(&rules, start) && !Box::pin(churn_risk::add_score(core, tenant, start)).await {
+        tracing::warn!(%tenant, "routed by a churn risk that lacks the contact's history; check the search index");
+        count_failures(1, tenant, &core.metadata());
     }
     let draw = split_draw(start.conversation);
     let classified = classifier
@@ -88,6 +97,9 @@ pub async fn classify(
     if let Some((assistant, labeler)) = labeler {
         labeler.escalate(state, tenant, assistant, start, &mut classification);
     }
+    if classification.preferred_agent.is_none() {
+        classification.preferred_agent = bot_reservation(&bots, start, &classification);
+    }
     // The conversation's ID permanently records its retention rule.
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {
@@ -99,13 +111,40 @@ pub async fn classify(
     Ok(classification)
 }
 
+/// Returns a reservation for the bot that answers first in the conversation's queue, if there is one.
+fn bot_reservation(
+    bots: &[(AgentId, ResourceVersion)],
+    start: &Start,
+    classification: &Classification,
+) -> Option<Preference> {
+    let queue = *classification.queues.first()?;
+    let (agent, _) = bots.iter().find(|(_, bot)| {
+        let bot = serde_json::from_str::<Bot>(bot.body.as_deref().unwrap_or_default());
+        bot.is_ok_and(|bot| bot.answers(queue, &start.channel))
+    })?;
+    let is_automated =
+        (start.attributes.get(AUTOMATIC)).is_some_and(|why| *why != routing::command::Value::Bool(false));
+    let needs_human = is_automated
+        || start.callback.is_some()
+        || start.schedule.is_some()
+        || classification.selectors.contains(&Selector::not_a_bot());
+    (!needs_human).then_some(Preference {
+        agent: *agent,
+        wait_ms: BOT_WAIT_MS,
+    })
+}
+
 /// Logs and counts the rules that failed to evaluate, and returns the classification.
 fn report(classified: Classified, tenant: TenantId, directory: &ClusterMetadata) -> Classification {
     log_failed_rules(&classified, tenant);
     if !classified.failed.is_empty() {
-        let place = directory.tenants.get(&tenant);
-        let name = place.map_or_else(|| tenant.to_string(), |place| place.name.clone());
-        metrics::rule_failures(&name, classified.failed.len() as u64);
+        count_failures(classified.failed.len() as u64, tenant, directory);
     }
     classified.classification
+}
+
+fn count_failures(count: u64, tenant: TenantId, directory: &ClusterMetadata) {
+    let place = directory.tenants.get(&tenant);
+    let name = place.map_or_else(|| tenant.to_string(), |place| place.name.clone());
+    metrics::rule_failures(&name, count);
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use policy::resources::{
-    AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, LlmProvider, Macro, Resource,
-    RetentionRule, Secret, Stream, VoiceLine, Webhook,
+    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, LlmProvider, Macro,
+    McpServer, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
@@ -21,9 +21,11 @@ use super::scope::require_all_queues;
 use crate::executor::list_resources;
 
 /// The settings that hold a destination, as a resource kind and a JSON pointer.
-const DESTINATIONS: [(&str, &str); 14] = [
+const DESTINATIONS: [(&str, &str); 16] = [
     (Webhook::KIND, "/url"),
     (Bot::KIND, "/url"),
+    (AiTool::KIND, "/http/url"),
+    (McpServer::KIND, "/url"),
     (LlmProvider::KIND, "/url"),
     (VoiceLine::KIND, "/bridge_url"),
     (ChannelAccount::KIND, "/email/smtp"),
@@ -47,6 +49,7 @@ pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) 
     check_access(by, changes)?;
     check_automation(by, changes)?;
     check_assignees(state, by.tenant, changes).await?;
+    check_bots(state, by.tenant, changes).await?;
     check_calendars(state, by.tenant, changes).await?;
     check_destinations(state, changes)?;
     check_templates(state, by.tenant, changes).await?;
@@ -131,6 +134,32 @@ async fn check_assignees(state: &AppState, tenant: TenantId, changes: &[Resource
                 let detail = format!("the agent that {} assigns to was not found", change.resource);
                 return Err(Problem::invalid("invalid_value", pointer, detail));
             }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that each bot with `queues` can get an agent of its name, and that no other bot answers its conversations.
+async fn check_bots(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for (name, bot) in changed::<Bot>(changes) {
+        let Some(bot) = bot.filter(|bot| !bot.queues.is_empty()) else {
+            continue;
+        };
+        let agent = state.query(tenant, crate::query::AgentByName(name.clone())).await?;
+        if agent.is_some_and(|agent| !agent.settings.is_bot()) {
+            let detail = format!("a member is already named `{name}`; choose another name for the bot");
+            return Err(Problem::new(StatusCode::CONFLICT, "already_exists", detail));
+        }
+        let all = resulting::<Bot>(state, tenant, changes).await?;
+        if let Some((other, _)) = all
+            .iter()
+            .find(|(other, settings)| *other != name && settings.overlaps(&bot))
+        {
+            let detail = format!(
+                "the bots `{name}` and `{other}` would answer in the same queue and channel; disable one or choose another queue"
+            );
+            let problem = Problem::new(StatusCode::CONFLICT, "already_exists", detail);
+            return Err(locate(problem, changes, Bot::KIND, &name, "/queues"));
         }
     }
     Ok(())

@@ -53,6 +53,8 @@ pub const FEED: u8 = RUN_TABLES_FROM + 1;
 /// The table of configuration resources. It maps `(tenant, kind, name, version)` to the content of that version of the
 /// resource.
 pub const RESOURCES: u8 = 5;
+// A version is one row, together with its name, author and note. A row that is too large stops every replica.
+const _: () = assert!(routing::limits::RESOURCE_BODY_MAX_BYTES + (8 << 10) <= ROW_VALUE_MAX_BYTES);
 /// The table of contacts. For each `(tenant, customer number)`, it stores the contact updates, the conversations that
 /// the customer started and the details that they provided.
 pub const CUSTOMERS: u8 = 6;

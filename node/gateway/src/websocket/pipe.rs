@@ -58,7 +58,7 @@ struct State {
     /// The only request that may wait for frames.
     reader: u64,
     closed: Option<(u16, String)>,
-    /// Whether the client has closed the connection, or was told that it is closed.
+    /// Whether the client has closed the connection, or has received its last batch.
     client_left: bool,
     socket_dropped: bool,
     /// The start of the current second, and the number of requests in it.
@@ -80,6 +80,7 @@ impl State {
     }
 
     fn count_request(&mut self) -> Result<(), Refusal> {
+        fail::fail_point!("gateway::fallback_limit", |_| Err(Refusal::Busy));
         let current = self
             .requests
             .filter(|(start, _)| start.elapsed() < Duration::from_secs(1));

@@ -94,7 +94,7 @@ struct Socket {
     client: Client,
     /// Counts the connection toward the budgets of anonymous visitors.
     visitor_permit: Option<ConnectionPermit>,
-    stranger: Option<String>,
+    unlisted_origin: Option<String>,
     sink: SplitSink<Transport, Message>,
     stream: SplitStream<Transport>,
     out: OutboundQueue,
@@ -115,14 +115,14 @@ struct Socket {
 
 /// Authenticates a client and spawns the task that serves it.
 ///
-/// `stranger` is set if the request came from an origin outside the allowlist. The client's token must then permit that
-/// origin.
+/// `unlisted_origin` is set if the request came from an origin outside the allowlist. The client's token must
+/// then permit that origin.
 pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: Transport,
     token: Option<String>,
     mut place: AdmissionPermit,
-    stranger: Option<String>,
+    unlisted_origin: Option<String>,
     shutdown: ShutdownSignal,
     client: Client,
 ) {
@@ -136,7 +136,7 @@ pub(super) async fn serve(
         gateway,
         client,
         visitor_permit: None,
-        stranger,
+        unlisted_origin,
         sink,
         stream,
         unflushed: false,
@@ -269,7 +269,7 @@ impl Socket {
                 );
             }
         };
-        if self.stranger.is_some() && self.stranger != caller.origin {
+        if self.unlisted_origin.is_some() && self.unlisted_origin != caller.origin {
             metrics::auth_failure("origin");
             let detail =
                 "the web page's origin is not allowed to connect; add it to `auth.allowed_origins` or to the token";

@@ -251,10 +251,10 @@ fn run_trial(
             batches: Default::default(),
         })
         .collect();
-    run.simulate(model, |customer, fate| {
+    run.simulate(model, |customer, outcome| {
         if let Some(batch) = batch_of(customer.at_ms) {
             let due_ms = customer.at_ms + millis(model.series_of(customer.class).queueing_s);
-            observations[customer.class].batches[batch].record(fate, |at_ms| at_ms <= due_ms);
+            observations[customer.class].batches[batch].record(outcome, |at_ms| at_ms <= due_ms);
         }
     })?;
     Ok(observations)

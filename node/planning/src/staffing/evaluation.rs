@@ -12,7 +12,7 @@ use super::input::{ContactCenter, Demand, DutyPeriod, StaffingOptions, VolumeUnc
 use super::model::{Model, open_ms};
 use super::output::{PredictedService, QueueEvaluation, RateEstimate, ScheduleEvaluation, StaffingError};
 use super::parallel;
-use super::simulator::{Customer, Fate, Run, Tally, agent_id, exponential, lognormal, millis, random_stream};
+use super::simulator::{Customer, Run, Tally, WaitOutcome, agent_id, exponential, lognormal, millis, random_stream};
 use super::validation::within;
 use crate::control::Control;
 use crate::quantiles::student;
@@ -138,21 +138,21 @@ fn replicate(
         series: vec![Tally::default(); demand.series.len()],
     };
     let end_ms = demand.start_of(demand.intervals());
-    run.simulate(model, |customer, fate| {
+    run.simulate(model, |customer, outcome| {
         let series = model.series_of(customer.class);
         let is_in_time = |at_ms| open_ms(series.clock, customer.at_ms, at_ms) <= millis(series.threshold_s);
-        let outlasts_period = match fate {
-            Fate::Answered(_) => false,
-            Fate::Lost(at_ms) => at_ms > end_ms,
-            Fate::Waiting => true,
+        let outlasts_period = match outcome {
+            WaitOutcome::Answered(_) => false,
+            WaitOutcome::Lost(at_ms) => at_ms > end_ms,
+            WaitOutcome::Waiting => true,
         };
         if outlasts_period && is_in_time(end_ms) {
             return;
         }
         let interval = (customer.at_ms - demand.start_ms) / demand.interval_ms();
-        result.total.record(fate, is_in_time);
-        result.intervals[interval as usize].record(fate, is_in_time);
-        result.series[model.classes[customer.class].series].record(fate, is_in_time);
+        result.total.record(outcome, is_in_time);
+        result.intervals[interval as usize].record(outcome, is_in_time);
+        result.series[model.classes[customer.class].series].record(outcome, is_in_time);
     })?;
     Ok(result)
 }

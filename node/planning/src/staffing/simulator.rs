@@ -118,7 +118,7 @@ impl Run<'_> {
     pub(super) fn simulate(
         mut self,
         model: &Model,
-        mut record: impl FnMut(&Customer, Fate),
+        mut record: impl FnMut(&Customer, WaitOutcome),
     ) -> Result<(), StaffingError> {
         // An offer that is accepted at once has the same effect, but costs another command.
         if model.series.iter().all(|series| series.accept_s == 0.0) {
@@ -157,7 +157,7 @@ impl Run<'_> {
         });
         let mut recorder = Recorder {
             model,
-            fates: vec![Fate::Waiting; self.customers.len()],
+            outcomes: vec![WaitOutcome::Waiting; self.customers.len()],
             quiet_from_ms,
             is_over: false,
         };
@@ -168,15 +168,15 @@ impl Run<'_> {
         }
         self.customers
             .iter()
-            .zip(recorder.fates)
-            .for_each(|(customer, fate)| record(customer, fate));
+            .zip(recorder.outcomes)
+            .for_each(|(customer, outcome)| record(customer, outcome));
         Ok(())
     }
 }
 
 /// How and when a customer's wait ended.
 #[derive(Clone, Copy)]
-pub(super) enum Fate {
+pub(super) enum WaitOutcome {
     Answered(Millis),
     /// The customer abandoned or was turned away.
     Lost(Millis),
@@ -185,7 +185,7 @@ pub(super) enum Fate {
 
 struct Recorder<'a> {
     model: &'a Model<'a>,
-    fates: Vec<Fate>,
+    outcomes: Vec<WaitOutcome>,
     /// The time from which the run ends as soon as no agent is busy.
     quiet_from_ms: Millis,
     is_over: bool,
@@ -193,10 +193,10 @@ struct Recorder<'a> {
 
 impl Sink for Recorder<'_> {
     fn ended(&mut self, outcome: &Outcome) {
-        self.fates[outcome.conversation.0 as usize - 1] = match outcome.answered_at_ms {
-            Some(at_ms) => Fate::Answered(at_ms),
-            None if outcome.end == End::LeftOver => Fate::Waiting,
-            None => Fate::Lost(outcome.ended_at_ms),
+        self.outcomes[outcome.conversation.0 as usize - 1] = match outcome.answered_at_ms {
+            Some(at_ms) => WaitOutcome::Answered(at_ms),
+            None if outcome.end == End::LeftOver => WaitOutcome::Waiting,
+            None => WaitOutcome::Lost(outcome.ended_at_ms),
         };
     }
 
@@ -219,9 +219,9 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn record(&mut self, fate: Fate, is_in_time: impl Fn(Millis) -> bool) {
+    pub(super) fn record(&mut self, outcome: WaitOutcome, is_in_time: impl Fn(Millis) -> bool) {
         self.total += 1.0;
-        self.failures[MISSED] += f64::from(!matches!(fate, Fate::Answered(at_ms) if is_in_time(at_ms)));
-        self.failures[ABANDONED] += f64::from(matches!(fate, Fate::Lost(_)));
+        self.failures[MISSED] += f64::from(!matches!(outcome, WaitOutcome::Answered(at_ms) if is_in_time(at_ms)));
+        self.failures[ABANDONED] += f64::from(matches!(outcome, WaitOutcome::Lost(_)));
     }
 }

@@ -9,6 +9,7 @@ use super::{LlmProvider, RedactionRule, Resource, Tag, id_of};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
+const EXAMPLES_PER_INTENT_MAX: usize = 50;
 
 /// Settings for AI features: conversation classification, suggested replies, summaries and translation. If a tenant
 /// defines several assistants, only the one whose name sorts first is used.
@@ -19,7 +20,7 @@ pub struct Assistant {
     /// Does not require an LLM.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detect_language: bool,
-    /// The name of the LLM provider. Required for all features except `detect_language`.
+    /// The name of the LLM provider. Required for all features except `detect_language` and `intent_examples`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub llm_provider: Option<String>,
@@ -33,6 +34,18 @@ pub struct Assistant {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(example = json!({"billing": "payments, invoices, refunds"}))]
     pub intents: BTreeMap<String, String>,
+    /// Example messages for each intent, by label. The label whose examples are most similar to the first message is
+    /// stored in the conversation's `intent` attribute. If none is similar enough, the LLM chooses from `intents`, or
+    /// the label is `other`. Does not require an LLM.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(example = json!({"billing": ["I was charged twice", "Where is my invoice?"]}))]
+    pub intent_examples: BTreeMap<String, Vec<String>>,
+    /// The confidence, in percent, that a bot needs to answer with an article, and that an intent from
+    /// `intent_examples` needs to be assigned. A higher value gives fewer wrong answers and more handoffs. Defaults
+    /// to 50.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 99)]
+    pub confidence_threshold: Option<u8>,
     /// Raises a conversation to at least this priority if the customer writes angrily while waiting in a queue or
     /// talking to a bot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,6 +89,26 @@ fn requests_per_day() -> u32 {
     10_000
 }
 
+impl Assistant {
+    /// Returns why `examples` is not a valid value of `intent_examples`, or `None` if it is valid.
+    pub fn intent_examples_error(examples: &BTreeMap<String, Vec<String>>) -> Option<String> {
+        if examples.len() > INTENTS_MAX {
+            return Some(format!("at most {INTENTS_MAX} intents are allowed"));
+        }
+        let fits = |text: &str, max_bytes: usize| !text.trim().is_empty() && text.len() <= max_bytes;
+        examples.iter().find_map(|(label, messages)| {
+            if !fits(label, NAME_MAX_BYTES) {
+                return Some(format!("a label must have 1 to {NAME_MAX_BYTES} bytes"));
+            }
+            let is_valid = (1..=EXAMPLES_PER_INTENT_MAX).contains(&messages.len())
+                && messages.iter().all(|message| fits(message, MEANING_MAX_BYTES));
+            (!is_valid).then(|| {
+                format!("`{label}` needs 1 to {EXAMPLES_PER_INTENT_MAX} examples of 1 to {MEANING_MAX_BYTES} bytes")
+            })
+        })
+    }
+}
+
 impl Resource for Assistant {
     const KIND: &'static str = "assistant";
     const STAFF_READABLE: bool = true;
@@ -94,7 +127,7 @@ impl Resource for Assistant {
         {
             return Some((
                 "llm_provider",
-                "`llm_provider` is required for all features except `detect_language`".to_owned(),
+                "`llm_provider` is required for all features except `detect_language` and `intent_examples`".to_owned(),
             ));
         }
         if self.languages.iter().any(|code| !crate::language::is_code(code)) {
@@ -111,6 +144,18 @@ impl Resource for Assistant {
                     descriptions of up to {MEANING_MAX_BYTES} bytes"
             );
             return Some(("intents", right));
+        }
+        if let Some(why) = Self::intent_examples_error(&self.intent_examples) {
+            return Some(("intent_examples", why));
+        }
+        if self
+            .confidence_threshold
+            .is_some_and(|percent| !(1..=99).contains(&percent))
+        {
+            return Some((
+                "confidence_threshold",
+                "the threshold must be 1 to 99 percent".to_owned(),
+            ));
         }
         self.redact
             .iter()

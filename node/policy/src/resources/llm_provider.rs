@@ -23,6 +23,10 @@ pub struct LlmProvider {
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 600_000)]
     pub timeout_ms: u64,
+    /// Whether this is a reasoning model. Its requests have no `temperature`, and `max_completion_tokens` with an
+    /// allowance for reasoning replaces `max_tokens`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reasoning: bool,
 }
 
 fn timeout_ms() -> u64 {

@@ -58,6 +58,8 @@ pub enum ReportDimension {
     Disposition,
     /// The SLA policy.
     Sla,
+    /// Why a bot handed the conversation off.
+    HandoffReason,
 }
 
 /// The language of a report's labels.
@@ -122,6 +124,10 @@ pub struct ReportSchedule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub sla: Option<String>,
+    /// Limits the report to this reason for a handoff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub handoff_reason: Option<String>,
     /// How often the report is sent, which is also the period that it covers.
     pub frequency: ReportFrequency,
     /// The time of day at which it is sent, as `HH:MM`.
@@ -161,6 +167,7 @@ impl ReportSchedule {
             (ReportDimension::Topic, self.topic.clone()),
             (ReportDimension::Disposition, self.disposition.clone()),
             (ReportDimension::Sla, self.sla.clone()),
+            (ReportDimension::HandoffReason, self.handoff_reason.clone()),
         ];
         all.into_iter().filter_map(|(by, key)| Some((by, key?))).collect()
     }

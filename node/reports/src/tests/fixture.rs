@@ -40,6 +40,7 @@ impl Fixture {
             Arc::new(webhooks::WebhooksFeature),
             Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
             Arc::new(channels::ChannelsFeature::default()),
+            Arc::new(knowledge::KnowledgeFeature::default()),
             Arc::new(crate::ReportsFeature),
         ])
         .await;
@@ -81,8 +82,34 @@ impl Fixture {
         self.get_as(&supervisor(), route).await.ok()
     }
 
+    /// Requests topics or content gaps for the two days. `route` ends with `?` or `&`.
+    pub(super) async fn insight(&self, token: &str, route: &str) -> Value {
+        let (from, to) = (date(self.day_ms), date(self.day_ms + DAY_MS));
+        self.rig
+            .get(&format!("/v1/reports/{route}from={from}&to={to}"), token)
+            .await
+            .ok()
+    }
+
+    /// Imports four conversations that the bot closed without helping.
+    pub(super) async fn add_bot_failures(&self) {
+        for (contact, details) in [
+            ("silent", json!({"agent": "robo", "resolved": false})),
+            ("unhappy", json!({"agent": "robo", "rating": 1})),
+            (
+                "curious",
+                json!({"agent": "robo", "attributes": {"unanswered": "Is the wool organic?"}}),
+            ),
+            ("returning", json!({"agent": "robo"})),
+        ] {
+            self.import(contact, self.day_ms, [1, 2, 60], details).await;
+        }
+        self.import("returning", self.day_ms + HOUR_MS, [1, 2, 60], json!({}))
+            .await;
+    }
+
     /// Imports a conversation that was assigned, answered and closed after the given numbers of seconds.
-    async fn import(&self, contact: &str, start_ms: u64, seconds: [u64; 3], details: Value) -> String {
+    pub(super) async fn import(&self, contact: &str, start_ms: u64, seconds: [u64; 3], details: Value) -> String {
         let [assigned_ms, reply_ms, closed_ms] = seconds.map(|seconds| start_ms + seconds * 1_000);
         let mut line = json!({
             "external_id": contact, "contact": {"id": contact}, "queue": "support", "agent": "aiko",

@@ -11,6 +11,7 @@ async fn every_number_agrees_with_its_list() {
     let fixture = Fixture::new().await;
     fixture.add_history().await;
     fixture.add_chats().await;
+    fixture.add_bot_failures().await;
     for kind in "overview agents teams queues channels tags sla satisfaction quality bots business".split(' ') {
         let report = fixture.get(&format!("summary?report={kind}")).await;
         let rows = items(&report["rows"]).iter();

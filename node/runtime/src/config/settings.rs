@@ -92,6 +92,11 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "The search engine, which is embedded unless OpenSearch is configured. These settings must be the same on all \
          nodes.",
     ),
+    (
+        "embeddings",
+        "The embedding model, which lets article search and intent labels match by meaning. Use the same model on all \
+         nodes.",
+    ),
     ("log", "Log output. Logs never contain message bodies or tokens."),
     (
         "tracing",
@@ -971,10 +976,59 @@ pub const SETTINGS: &[Setting] = &[
               rebuilt.",
     },
     Setting {
+        section: "embeddings",
+        key: "model",
+        kind: Kind::Text(|d, v| d.config.embeddings.model = Some(v)),
+        default: "",
+        needed: false,
+        doc: "A Hugging Face repository such as `sentence-transformers/all-MiniLM-L6-v2`, a directory that starts \
+              with `/` or `.`, or the name of a model at `url`. If not set, search matches keywords only.",
+    },
+    Setting {
+        section: "embeddings",
+        key: "download_dir",
+        kind: Kind::Path(|d, v| d.config.embeddings.download_dir = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Directory for downloaded models. Nodes can share it. Defaults to `models/` in the data directory.",
+    },
+    Setting {
+        section: "embeddings",
+        key: "threads",
+        kind: Kind::Integer(1, 64, |d, v| d.config.embeddings.threads = v),
+        default: "1",
+        needed: false,
+        doc: "Number of low-priority threads that run the model and rank articles.",
+    },
+    Setting {
+        section: "embeddings",
+        key: "url",
+        kind: Kind::Url(|d, v| d.config.embeddings.url = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Base URL of an OpenAI-compatible API, without `/embeddings`. If not set, the model runs in the node.",
+    },
+    Setting {
+        section: "embeddings",
+        key: "api_key",
+        kind: Kind::Secret(|d, v| d.config.embeddings.api_key = Some(v)),
+        default: "",
+        needed: false,
+        doc: "API key that is sent to `url` as a bearer token.",
+    },
+    Setting {
+        section: "embeddings",
+        key: "timeout_ms",
+        kind: Kind::Integer(100, 600_000, |d, v| d.config.embeddings.timeout_ms = v),
+        default: "3000",
+        needed: false,
+        doc: "How long a search waits for the model, in milliseconds, before it falls back to keywords.",
+    },
+    Setting {
         section: "log",
         key: "filter",
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
-        default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn\"",
+        default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn,rmcp=off\"",
         needed: false,
         doc: "Default log level, followed by optional levels for crates or modules. For example, `info,gateway=debug` \
               enables debug logs for client connections. The levels are off, error, warn, info, debug and trace.",
@@ -1078,6 +1132,7 @@ pub fn blank() -> NodeConfig {
         egress: Allowlist::default(),
         mail: super::MailSettings::default(),
         search: super::search::SearchSettings::default(),
+        embeddings: super::embeddings::EmbeddingSettings::default(),
         log: LogSettings {
             filter: String::new(),
             format: LogFormat::Text,

@@ -156,6 +156,14 @@ pub const METRICS: &[Metric] = &[
         "Requests to LLM providers, by outcome: answered, failed (includes timeouts), over_budget (not sent).",
     ),
     counter(
+        "kaiwa_ai_agent_tokens_total",
+        "Input and output tokens that AI agents used, estimated if the provider reports none.",
+    ),
+    counter(
+        "kaiwa_ai_agent_tool_calls_total",
+        "Tool calls of AI agents, by outcome: succeeded, rejected (such as an order that does not exist), failed (not sent), unknown (no usable response).",
+    ),
+    counter(
         "kaiwa_egress_refused_total",
         "Outbound requests and settings refused because the address is neither public nor in `egress.allow`.",
     ),
@@ -334,6 +342,27 @@ pub const METRICS: &[Metric] = &[
     counter(
         "kaiwa_analytics_exports_total",
         "Updates of a tenant's continuous analytics export, by outcome: ok, failed.",
+    ),
+    gauge(
+        "kaiwa_embedding_model_up",
+        "1 if the embedding model works, 0 while it loads or fails. Absent if no model is configured.",
+    ),
+    counter(
+        "kaiwa_embedded_texts_total",
+        "Texts sent to the embedding model, by outcome: ok, failed.",
+    ),
+    gauge(
+        "kaiwa_embedding_pending_passages",
+        "Passages of articles that wait for their embeddings on this node.",
+    ),
+    counter(
+        "kaiwa_article_searches_total",
+        "Searches for articles, by mode (hybrid, keyword) and outcome (confident, unsure).",
+    ),
+    histogram(
+        "kaiwa_article_search_duration_seconds",
+        Some(DURATION_BUCKETS_S),
+        "Duration of a search for articles, including the embedding of the question.",
     ),
     counter(
         "kaiwa_workforce_jobs_total",
@@ -557,7 +586,7 @@ pub const METRICS: &[Metric] = &[
     histogram(
         "kaiwa_index_query_duration_seconds",
         None,
-        "Duration of index queries, including the wait for the index, by kind: conversations, contacts, counts, reports.",
+        "Duration of index queries, including the wait for the index, by kind: conversations, contacts, counts, reports, churn_risk.",
     ),
     counter(
         "kaiwa_inbox_queries_total",
@@ -775,6 +804,10 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_llm_requests_total", &[("outcome", "answered")]),
     ("kaiwa_llm_requests_total", &[("outcome", "failed")]),
     ("kaiwa_llm_requests_total", &[("outcome", "over_budget")]),
+    ("kaiwa_ai_agent_tokens_total", &[]),
+    ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "succeeded")]),
+    ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "failed")]),
+    ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "unknown")]),
     ("kaiwa_egress_refused_total", &[]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "rejected")]),

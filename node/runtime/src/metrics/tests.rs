@@ -75,6 +75,8 @@ fn report_everything() {
     request_failed(&EngineError::NoLeader);
     bot_turn("answered");
     model_call("answered");
+    ai_tokens(1);
+    ai_tool_call("succeeded");
     egress_refused();
     webhook_attempt("delivered");
     webhook_lag_seconds("t", Duration::from_secs(5));
@@ -98,6 +100,10 @@ fn report_everything() {
     analytics::exported(true);
     quality_samples("queued", 1);
     quality_review_changed("submitted");
+    retrieval::model_up(true);
+    retrieval::embedded("ok", 1);
+    retrieval::backlog(1);
+    retrieval::searched("hybrid", "confident", ms);
     workforce::backlog(1, ms);
     workforce::job_ended("forecast", "succeeded", ms);
     automation::runs("acme", 1, 0);

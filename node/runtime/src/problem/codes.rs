@@ -21,6 +21,7 @@ enum Retry {
 /// codes have no status.
 #[rustfmt::skip]
 const CODES: &[(&str, &[u16], Retry, &str)] = &[
+    ("action_not_pending", &[409], No, "The AI agent's action does not await an agent's approval, or its tool or customer has changed."),
     ("address_in_use", &[409], No, "The recipient's address belongs to another contact."),
     ("agents_busy", &[429], Yes, "The campaign's queue has waiting customers or no free agent to handle replies."),
     ("already_assigned", &[409], No, "Another agent has the conversation."),
@@ -67,6 +68,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("duplicate_field", &[422], No, "A field appears twice in the request body."),
     ("duplicate_request", &[409], No, "Another request of the agent already covers this time off or shift swap."),
     ("email_too_large", &[422], No, "The email has too many files, or they exceed the mailbox's size limit."),
+    ("embeddings_unavailable", &[503], Later, "The embedding model failed, or too many searches are waiting for it."),
     ("encryption_key_unavailable", &[503], Later, "The node lacks the operator's encryption key that protects the tenant's secrets."),
     ("epoch_missing", &[422], No, "The command requires the `epoch` of the agent's assignment."),
     ("feature_not_enabled", &[409], Later, "The command requires a log version that the cluster has not enabled yet."),
@@ -181,6 +183,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("unauthenticated", &[401], No, "The request has no credentials, or a voice bridge sent the wrong secret."),
     ("unknown_account", &[404, 422], No, "The agent has no account with a password, or a webhook has an event for a business number or page that has no channel account."),
     ("unknown_agent", &[404], No, "The agent does not exist."),
+    ("unknown_ai_action", &[404], No, "The conversation has no such action of an AI agent."),
     ("unknown_api_key", &[404], No, "The API key does not exist."),
     ("unknown_article", &[404], No, "The knowledge base article does not exist."),
     ("unknown_calendar", &[404], No, "The calendar does not exist."),

@@ -28,12 +28,12 @@ pub struct Token {
 
 impl Token {
     /// Returns whether the token is a single character of a script that does not separate its words.
-    pub(super) fn is_character(&self) -> bool {
+    pub fn is_character(&self) -> bool {
         self.text.starts_with(is_unsegmented)
     }
 
     /// Returns whether the token stands for punctuation.
-    pub(super) fn is_break(&self) -> bool {
+    pub fn is_break(&self) -> bool {
         self.text == BREAK
     }
 }

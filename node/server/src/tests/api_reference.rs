@@ -312,7 +312,7 @@ fn doc_comments_are_adapted_to_the_page() {
 
 #[test]
 fn the_api_reference_pages_are_up_to_date() {
-    let document = crate::tests::openapi_document();
+    let document = crate::tests::complete_openapi_document();
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
     for (name, page) in [
         ("api.md", api_page(document)),

@@ -14,6 +14,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "files" => json!({"any": "bytes"}),
         "notes" => json!({"body": {"text": "x"}}),
         "integration/notes" => json!({"integration": "shop", "text": "x"}),
+        "ai-decisions" => json!({"action": "act_1", "approve": true}),
         "softphone" => json!({"sdp": "v=0"}),
         "read" => json!({"seq": 1}),
         "attributes" => json!({"attributes": {"plan": "gold"}}),

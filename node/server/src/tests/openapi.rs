@@ -173,7 +173,7 @@ fn every_schema_reference_resolves() {
 
 #[test]
 fn every_operation_is_fully_described() {
-    let document = document();
+    let document = crate::tests::complete_openapi_document().clone();
     assert_eq!(
         document["openapi"]
             .as_str()
@@ -260,7 +260,7 @@ fn every_operation_is_fully_described() {
 
 #[test]
 fn request_schemas_forbid_unknown_fields() {
-    let document = document();
+    let document = crate::tests::complete_openapi_document().clone();
     for (path, method, operation) in operations(&document) {
         let Some(reference) = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str() else {
             continue;
@@ -300,6 +300,7 @@ async fn document_is_served_on_both_listeners_without_a_key() {
         }
         assert!(has("/livez", "get") && has("/v1/admin/tenants/{tenant}", "get"));
         assert_eq!(has("/v1/me", "get"), is_public);
+        assert_eq!(has("/v1/connections/receive", "post"), is_public);
         assert_eq!(has("/v1/admin/tenants/{tenant}", "put"), !is_public);
         assert_eq!(has("/metrics", "get"), !is_public);
         let queues = &served["paths"]["/v1/admin/tenants/{tenant}/queues"]["get"];

@@ -107,7 +107,7 @@ async fn validation_errors_point_to_the_field() {
     let question = json!({ "name": "comment", "type": "text" });
     for (kind, resource, pointer) in [
         ("channel", json!({ "channel": "email", "email": email }), "/email/smtp"),
-        ("flow", json!({ "steps": [{}, { "next": "nowhere" }] }), "/steps/1"),
+        ("flow", json!({ "steps": [{}, { "next": "nowhere" }] }), "/steps/1/next"),
         (
             "survey",
             json!({ "questions": [question, question] }),

@@ -60,6 +60,19 @@ pub(crate) fn admit(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Reje
     }
 }
 
+/// Like [`admit`], for a conversation that a bot answers first. Bots work outside business hours, so the first queue
+/// admits it while closed, unless that queue is full or another one takes the conversation.
+pub(crate) fn admit_for_bot(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Rejection> {
+    match (admit(d, queues), queues.first()) {
+        (Ok(Admission::Offline { .. }) | Err(Rejection::QueueClosed { .. }), Some(first))
+            if has_capacity(d, *first) =>
+        {
+            Ok(Admission::Queue(*first))
+        }
+        (admission, _) => admission,
+    }
+}
+
 /// Returns the actual destination of a transfer to `queue`. This is `queue` itself, unless it is closed and redirects
 /// conversations to another queue.
 pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {

@@ -512,7 +512,7 @@ pub(crate) fn rate(
         return Err(validate::invalid("rating", why));
     }
     if let Some(comment) = comment {
-        validate::length("comment", comment.len(), limits::REMARK_MAX_BYTES)?;
+        validate::length("comment", comment.len(), limits::SURVEY_COMMENT_MAX_BYTES)?;
     }
     let row = d.conversation(id)?;
     let (queue, agent) = (row.queue, row.offers.last_agent);

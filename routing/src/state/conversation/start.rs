@@ -127,7 +127,19 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if let (Some(given), None) = (who.schedule, here) {
         return start_later(d, &who, given, message);
     }
-    let place = admission::admit(d, queues)?;
+    // A bot answers customers. It does not take over a conversation that staff start.
+    let is_inbound = who.recipient.is_none() && matches!(d.by(), None | Some(Principal::Customer(_)));
+    let preferred = (who.classification.preferred_agent.as_ref())
+        .map(|preferred| (preferred.agent, preferred.wait_ms))
+        .filter(|(agent, _)| is_inbound || !d.base().is_hosted_bot(*agent));
+    let preference = here.or(preferred);
+    let bot_answers = preference.is_some_and(|(agent, wait_ms)| {
+        wait_ms > 0 && d.base().is_hosted_bot(agent) && can_become_available(d, agent, who.channel)
+    });
+    let place = match bot_answers {
+        true => admission::admit_for_bot(d, queues)?,
+        false => admission::admit(d, queues)?,
+    };
     let (customer, channel) = (who.customer.clone(), who.channel.clone());
     let (called, said);
     match place {
@@ -146,10 +158,12 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
             if !greeting.is_empty() && who.recipient.is_none() {
                 message::post_system_text(d, id, greeting)?;
             }
-            let preferred = who.classification.preferred_agent.as_ref();
-            let preference = here.or(preferred.map(|p| (p.agent, p.wait_ms)));
             prefer(d, id, preference)?;
             join(d, id, queue)?;
+            let row = d.conversation_mut(id)?;
+            if bot_answers && row.offers.only.is_some() {
+                row.update_queueing(|queueing| queueing.awaits_opening = false);
+            }
             wait(d, id)?;
         }
         Admission::Offline { queue, text, kept_ms } => {

@@ -84,6 +84,10 @@ fn hand_over(
         // Exclude the bot, or it would be offered the conversation again immediately. Requesting the bot by name lifts
         // the exclusion.
         offer::exclude_agent(d, id, bot, limits::DURATION_MAX_MS)?;
+    } else if !d.queue(queue)?.open {
+        // The bot may have answered in this queue outside its business hours.
+        d.conversation_mut(id)?
+            .update_queueing(|queueing| queueing.awaits_opening = true);
     }
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.waiting_since_ms = at_ms;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use crate::command::Value;
 use crate::event::{OfferOutcome, Receipt, UnassignReason};
-use crate::ids::ConversationId;
+use crate::ids::{AgentId, ConversationId};
 use crate::rejection::Rejection;
-use crate::settings::Selector;
-use crate::state::conversation::{offer, start};
+use crate::settings::{Selector, WhenClosed};
+use crate::state::conversation::{message, offer, start};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
 use crate::state::validate;
@@ -41,6 +41,9 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
         Stage::Assigned { .. } | Stage::Paused { .. } if has_bot => {
             start::unassign(d, id, UnassignReason::Transferred)?;
             start::prefer(d, id, None)?;
+            if let (Some(bot), None) = (stage.agent(), people) {
+                await_opening(d, id, bot)?;
+            }
             start::requeue(d, id)?;
         }
         Stage::Waiting => {}
@@ -50,6 +53,22 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
         start::move_when_admitted(d, id, queue)?;
     }
     Ok(d.receipt_for(id))
+}
+
+/// If `bot` answered ahead of the members of a closed queue, treats the conversation as arriving outside business hours.
+fn await_opening(d: &mut Draft<'_>, id: ConversationId, bot: AgentId) -> Result<(), Rejection> {
+    let Some(queue) = d.conversation(id)?.queue else {
+        return Ok(());
+    };
+    if d.queue(queue)?.open || d.agent(bot)?.settings.queues.contains_key(&queue) {
+        return Ok(());
+    }
+    if let WhenClosed::Offline { text } = d.queue(queue)?.settings.when_closed.clone() {
+        message::post_system_text(d, id, text)?;
+    }
+    d.conversation_mut(id)?
+        .update_queueing(|queueing| queueing.awaits_opening = true);
+    Ok(())
 }
 
 /// Restricts the conversation to human agents and sets [`HUMAN_REQUESTED`]. This does not withdraw a pending offer.

@@ -277,7 +277,7 @@ fn validate_summary(summary: &ImportSummary, started_at_ms: Millis) -> Result<()
             return Err(validate::invalid("rating", "must be between 1 and 5"));
         }
         let bytes = comment.as_ref().map_or(0, String::len);
-        validate::length("rating comment", bytes, limits::REMARK_MAX_BYTES)?;
+        validate::length("rating comment", bytes, limits::SURVEY_COMMENT_MAX_BYTES)?;
     }
     summary.contact.iter().try_for_each(|update| match update {
         ContactUpdate::Fields(_) | ContactUpdate::Address { theirs: true, .. } => {

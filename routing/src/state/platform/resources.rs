@@ -1,5 +1,6 @@
 //! Changes to configuration resources. All changes of one command apply atomically.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -236,9 +237,15 @@ fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), R
             }
         }
     }
+    // One scan serves all deletions, because a command can delete a thousand articles of many thousands.
+    let mut in_use: Option<BTreeSet<&Needed>> = None;
     for gone in changes.iter().filter(|change| change.content.is_none()) {
         let gone = &gone.resource;
-        if let Some(by) = first_dependent(d, &Needed::Resource(gone.clone())) {
+        let needed = Needed::Resource(gone.clone());
+        let in_use = in_use.get_or_insert_with(|| d.resources().flat_map(|(_, row)| &row.needs).collect());
+        if in_use.contains(&needed)
+            && let Some(by) = first_dependent(d, &needed)
+        {
             return Err(Rejection::InUse {
                 what: gone.to_string(),
                 by: by.to_string(),

@@ -1,0 +1,166 @@
+//! Samples conversations and scores churn risk from the facts in the index.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use foldhash::HashMap;
+use protocol::access::QueueScope;
+use routing::ids::{ConversationId, Millis, TenantId};
+use routing::state::Tenant;
+use runtime::clock;
+use runtime::error::EngineError;
+use search::{Filter, TimeField};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::filter;
+use super::indexer::Indexer;
+use super::reports::candidates;
+use super::source::ReplicaSource;
+use crate::measures::{ChurnRisk, Facts, RISK_WINDOW_MS, RiskEvidence, RiskLevel};
+use crate::query::{
+    self, ContactAtRisk, ContactRiskEvidence, ContactsAtRisk, ConversationSample, Replica, RiskRanking,
+    SampleConversations, SearchScope,
+};
+
+fn in_risk_window(queues: &QueueScope, now_ms: Millis) -> Filter {
+    let recent = Filter::Time {
+        field: TimeField::Started,
+        from_ms: Some(now_ms.saturating_sub(RISK_WINDOW_MS)),
+        until_ms: None,
+    };
+    Filter::And(vec![recent, filter::in_queues(queues)])
+}
+
+impl Indexer {
+    /// Keeps the IDs with the lowest hashes (bottom-k sampling), so every node draws the same sample.
+    pub(super) async fn sample(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: SampleConversations,
+    ) -> Result<ConversationSample, EngineError> {
+        let SampleConversations {
+            selection,
+            measure,
+            scope,
+            limit,
+        } = request;
+        let mut conditions = vec![candidates(&selection)];
+        conditions.extend(scope.as_ref().map(filter::readable));
+        let (scanner, context) = self
+            .prepare_scan(source, tenant, selection, std::slice::from_ref(&measure))
+            .await?;
+        let add = move |(total, lowest): &mut (u64, BinaryHeap<(u64, ConversationId)>), facts: &Facts| {
+            if measure.sample(facts, &context).is_some() {
+                *total += 1;
+                lowest.push((xxh3_64(&facts.id.0.to_be_bytes()), facts.id));
+                if lowest.len() > limit {
+                    lowest.pop();
+                }
+            }
+        };
+        let (total, lowest) = scanner
+            .fold(&Filter::And(conditions), (0, BinaryHeap::new()), add)
+            .await?;
+        Ok(ConversationSample {
+            ids: lowest.into_sorted_vec(),
+            total,
+            incomplete: scanner.is_incomplete(),
+        })
+    }
+
+    pub(super) async fn risk_evidence(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: ContactRiskEvidence,
+    ) -> Result<(Vec<RiskEvidence>, bool), EngineError> {
+        let ContactRiskEvidence { customer, queues } = request;
+        let read = source.read(tenant, move |replica| replica.query(query::Contact(customer)));
+        let Some(contact) = read.await? else {
+            return Ok((Vec::new(), false));
+        };
+        let ids = Filter::Or(contact.ids().cloned().map(Filter::Customer).collect());
+        let scanner = self.scanner(source, tenant, 0).await?;
+        let now_ms = clock::now_ms();
+        let add = move |all: &mut Vec<RiskEvidence>, facts: &Facts| all.extend(RiskEvidence::of(facts, now_ms));
+        let filter = Filter::And(vec![ids, in_risk_window(&queues, now_ms)]);
+        let evidence = scanner.fold(&filter, Vec::new(), add).await?;
+        Ok((evidence, scanner.is_incomplete()))
+    }
+
+    pub(super) async fn contacts_at_risk(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: ContactsAtRisk,
+    ) -> Result<RiskRanking, EngineError> {
+        let (_, feed) = source.read(tenant, |replica| replica.with_tenant(Tenant::feed)).await?;
+        let (scanner, now_ms) = (self.scanner(source, tenant, feed).await?, clock::now_ms());
+        let add = move |all: &mut HashMap<u64, Vec<RiskEvidence>>, facts: &Facts| {
+            if let Some(evidence) = RiskEvidence::of(facts, now_ms) {
+                // Most contacts have one conversation.
+                all.entry(facts.contact)
+                    .or_insert_with(|| Vec::with_capacity(1))
+                    .push(evidence);
+            }
+        };
+        let by_contact = scanner
+            .fold(&in_risk_window(&request.queues, now_ms), HashMap::default(), add)
+            .await?;
+        let mut incomplete = scanner.is_incomplete();
+        let _turn = self.load_turn().await?;
+        let ranking = source.read(tenant, move |replica| {
+            let scored = by_contact.into_values().map(ChurnRisk::assess);
+            let mut ranked: Vec<ChurnRisk> = scored.filter(|risk| risk.level != RiskLevel::Low).collect();
+            ranked.sort_by_cached_key(|risk| Reverse((risk.score, latest_conversation(risk))));
+            let mut contacts = Vec::new();
+            for risk in ranked.iter().skip(request.offset).take(request.limit) {
+                match identify(replica, risk, request.scope.clone()) {
+                    Err(EngineError::ArchiveCorrupt(_)) => incomplete = true,
+                    contact => contacts.extend(contact?),
+                }
+            }
+            let high = ranked.partition_point(|risk| risk.level == RiskLevel::High);
+            Ok(RiskRanking {
+                contacts,
+                total: ranked.len(),
+                high,
+                incomplete,
+            })
+        });
+        ranking.await
+    }
+}
+
+fn latest_conversation(risk: &ChurnRisk) -> Option<ConversationId> {
+    risk.reasons
+        .iter()
+        .flat_map(|reason| &reason.conversations)
+        .copied()
+        .max()
+}
+
+/// Finds a score's contact through one of its conversations, because the facts hold only a hash of the contact's ID.
+fn identify(
+    replica: &Replica<'_>,
+    risk: &ChurnRisk,
+    scope: Option<SearchScope>,
+) -> Result<Option<ContactAtRisk>, EngineError> {
+    let view = latest_conversation(risk)
+        .map(|id| replica.conversation(id))
+        .transpose()?;
+    let Some(customer) = view.flatten().map(|view| view.customer) else {
+        return Ok(None);
+    };
+    let contact = match scope {
+        Some(scope) => replica.query(query::ContactInScope { customer, scope })?,
+        None => replica.query(query::Contact(customer))?,
+    };
+    Ok(contact.map(|contact| ContactAtRisk {
+        name: contact.name().map(str::to_owned),
+        last_conversation_at_ms: contact.last_conversation_at_ms,
+        customer: contact.customer.0,
+        risk: risk.clone(),
+    }))
+}

@@ -1,0 +1,82 @@
+//! Registers the knowledge base's routes and caches with a node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::Extensions;
+use engine::engine::Engine;
+use engine::{AppState, Feature};
+use runtime::config::embeddings::EmbeddingSettings;
+use runtime::workers::Workers;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::retrieval::indexer;
+use crate::{
+    catalog, drafts, editing, embeddings, help_center, images, intents, listing, reading, retrieval, search_settings,
+    site, votes,
+};
+
+/// The node feature that provides articles, their search and the help center.
+#[derive(Default)]
+pub struct KnowledgeFeature {
+    embeddings: EmbeddingSettings,
+    data_dir: PathBuf,
+}
+
+impl KnowledgeFeature {
+    /// Creates the feature. It keeps downloaded models and cached vectors under `data_dir`.
+    pub fn new(embeddings: &EmbeddingSettings, data_dir: &Path) -> Self {
+        Self {
+            embeddings: embeddings.clone(),
+            data_dir: data_dir.to_owned(),
+        }
+    }
+
+    pub(crate) fn start_retrieval(&self, workers: &Workers, state: &AppState) {
+        let arguments = (state.clone(), self.data_dir.join("embeddings"));
+        if self.embeddings.model.is_some() {
+            workers.spawn_with("embedding_model", state.clone(), embeddings::supervise);
+            workers.spawn_with("article_indexer", arguments.clone(), indexer::run);
+        }
+        workers.spawn_with("article_index_sweeper", arguments, indexer::sweep);
+    }
+}
+
+impl Feature for KnowledgeFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(catalog::Catalogs::default());
+        extensions.insert(Arc::new(embeddings::Embedder::new(&self.embeddings, &self.data_dir)));
+        extensions.insert(Arc::new(retrieval::snapshot::Snapshots::default()));
+        extensions.insert(intents::Classifiers::default());
+        extensions.insert(search_settings::Cache::default());
+        extensions.insert(site::Sites::default());
+        extensions.insert(help_center::RecentVotes::default());
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        reading::routes()
+            .merge(votes::routes())
+            .merge(retrieval::routes::public())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        editing::routes()
+            .merge(listing::routes())
+            .merge(images::routes())
+            .merge(votes::admin_routes())
+            .merge(retrieval::routes::admin())
+    }
+
+    fn protocol_routes(&self, state: &AppState) -> Router {
+        help_center::router(state)
+    }
+
+    fn start(&self, engine: &Engine, state: &AppState) {
+        self.start_retrieval(engine.workers(), state);
+    }
+
+    fn exported_collections(&self) -> Vec<&'static str> {
+        vec![drafts::DRAFTS.name(), images::IMAGES.name(), votes::VOTES.name()]
+    }
+}

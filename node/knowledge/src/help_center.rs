@@ -1,0 +1,302 @@
+//! The public help center: server-rendered pages that need no JavaScript.
+//!
+//! Navigation uses relative URLs, so a reverse proxy can serve `/help/{tenant}/` under any host and path.
+
+mod headers;
+mod pages;
+mod templates;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::routing::get;
+use engine::AppState;
+use engine::http::client::scope_client;
+use engine::http::client_address::ClientAddress;
+use engine::http::input::{self, PathParams};
+use engine::service::abuse;
+use engine::service::cpu_slots::CpuSlots;
+use policy::image::InlineImage;
+use routing::ids::TenantId;
+use runtime::budgets::{Budget, address_key};
+use runtime::cache::TtlCache;
+use runtime::metrics;
+use runtime::problem::Problem;
+use serde::Deserialize;
+use url::form_urlencoded;
+
+use self::pages::Pages;
+use crate::catalog::{self, best_language};
+use crate::retrieval::{self, Scope, Search};
+use crate::site::{Site, article_path};
+use crate::{images, votes};
+
+const QUERY_MAX_CHARS: usize = 300;
+const RESULTS_MAX: usize = 20;
+const FORM_MAX_BYTES: usize = 256;
+/// The period in which a node counts the same vote from one address only once.
+const VOTE_WINDOW: Duration = Duration::from_secs(3_600);
+
+/// Anyone can request pages and images, so they must not fill the blocking threads that storage also uses.
+static RENDERING: CpuSlots = CpuSlots::new(2);
+static IMAGE_READS: CpuSlots = CpuSlots::new(8);
+
+/// The votes of the last [`VOTE_WINDOW`], as tenant, article, address and answer.
+#[derive(Clone)]
+pub(crate) struct RecentVotes(TtlCache<(TenantId, String, IpAddr, bool), ()>);
+
+impl Default for RecentVotes {
+    fn default() -> Self {
+        Self(TtlCache::new(VOTE_WINDOW))
+    }
+}
+
+pub(crate) fn router(state: &AppState) -> Router {
+    Router::new()
+        .route("/help/{tenant}", get(add_slash))
+        .route("/help/{tenant}/", get(show))
+        .route("/help/{tenant}/{*path}", get(show).post(vote))
+        .route_layer(from_fn_with_state(state.budgets.clone(), scope_client))
+        .route_layer(from_fn(finish))
+        .with_state(state.clone())
+}
+
+/// Adds the headers of all responses, and records the request in the HTTP metrics.
+async fn finish(route: MatchedPath, request: Request, next: Next) -> Response {
+    let (started, method) = (Instant::now(), request.method().clone());
+    let mut response = next.run(request).await;
+    for (name, value) in [
+        (
+            header::CONTENT_SECURITY_POLICY,
+            "default-src 'none'; frame-ancestors 'none'",
+        ),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "strict-origin-when-cross-origin"),
+        (header::CACHE_CONTROL, "no-cache"),
+    ] {
+        response
+            .headers_mut()
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    metrics::http_request(&method, route.as_str(), response.status(), started.elapsed());
+    response
+}
+
+#[derive(Deserialize)]
+struct Target {
+    tenant: TenantId,
+    /// The decoded path within the site, without a leading slash.
+    #[serde(default)]
+    path: String,
+}
+
+fn unknown_page() -> Problem {
+    Problem::not_found("unknown_article", "the page was not found")
+}
+
+fn parameter(encoded: &[u8], name: &str) -> Option<String> {
+    let found = form_urlencoded::parse(encoded).find(|(key, _)| key == name);
+    found.map(|(_, value)| value.into_owned())
+}
+
+async fn add_slash(PathParams(tenant): PathParams<TenantId>) -> Redirect {
+    Redirect::permanent(&format!("{tenant}/"))
+}
+
+fn admit(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    // Not charged to the tenant, so that crawlers cannot use up the budget of its chats.
+    abuse::charge_address(None, Budget::Requests)?;
+    let is_known = state.backend.metadata().tenants.contains_key(&tenant);
+    is_known.then_some(()).ok_or_else(unknown_page)
+}
+
+/// Admits a request to a published site, and chooses the language of the response.
+async fn open(state: &AppState, target: &Target, uri: &Uri, request: &HeaderMap) -> Result<Arc<Pages>, Problem> {
+    admit(state, target.tenant)?;
+    let site = Site::current(state, target.tenant).await?;
+    if !site.settings.published {
+        return Err(unknown_page());
+    }
+    let catalog = catalog::current(state, target.tenant).await?;
+    let default = site.settings.default_language.as_deref().unwrap_or("en");
+    let language = match target.path.split('/').next() {
+        Some(language) if catalog.contents.contains_key(language) => language,
+        _ if catalog.contents.is_empty() => default,
+        _ => headers::accepted_language(request, &catalog.contents)
+            .unwrap_or_else(|| best_language(&catalog.contents, default)),
+    };
+    let language = language.to_owned();
+    Ok(Arc::new(Pages {
+        tenant: target.tenant,
+        origin: Arc::clone(&state.public_url),
+        root: "../".repeat(uri.path().matches('/').count().saturating_sub(3)),
+        nonce: format!("{:032x}", rand::random::<u128>()),
+        language,
+        site,
+        catalog,
+    }))
+}
+
+/// Turns an error into a page of the site, and adds the site's Content Security Policy.
+fn respond(state: &AppState, pages: &Pages, result: Result<Response, Problem>) -> Response {
+    let mut response = result.unwrap_or_else(|problem| error_response(pages.error(problem.status), problem));
+    let policy = headers::content_security_policy(state, &pages.nonce, pages.site.settings.widget.is_some());
+    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+    response
+}
+
+/// Responds with the status and `Retry-After` header of `problem`, and with `page` as the body.
+fn error_response(page: Result<String, Problem>, problem: Problem) -> Response {
+    let Ok(page) = page else { return problem.into_response() };
+    let (mut head, _) = problem.into_response().into_parts();
+    head.headers.remove(header::CONTENT_TYPE);
+    (head, Html(page)).into_response()
+}
+
+fn unbranded_error(problem: Problem) -> Response {
+    error_response(pages::unbranded_error(problem.status), problem)
+}
+
+async fn show(
+    State(state): State<AppState>,
+    PathParams(target): PathParams<Target>,
+    uri: Uri,
+    request: HeaderMap,
+) -> Response {
+    // The editor and the widget show images while the site is offline too.
+    if let Some(id) = target.path.strip_prefix("images/") {
+        return image(&state, target.tenant, id).await.into_response();
+    }
+    match open(&state, &target, &uri, &request).await {
+        Ok(pages) => {
+            let result = Box::pin(page(&state, Arc::clone(&pages), target.path, uri)).await;
+            respond(&state, &pages, result)
+        }
+        Err(problem) => unbranded_error(problem),
+    }
+}
+
+async fn image(state: &AppState, tenant: TenantId, id: &str) -> Result<Response, Problem> {
+    admit(state, tenant)?;
+    let _slot = IMAGE_READS.acquire(tenant).await?;
+    let (media_type, bytes) = images::read(state, tenant, id).await?;
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CACHE_CONTROL, "public, max-age=86400, immutable"),
+    ];
+    Ok((headers, bytes).into_response())
+}
+
+async fn page(state: &AppState, pages: Arc<Pages>, path: String, uri: Uri) -> Result<Response, Problem> {
+    let query = uri.query().unwrap_or_default().to_owned();
+    let tenant = pages.tenant;
+    if path == format!("{}/search", pages.language) {
+        let text = parameter(query.as_bytes(), "q").unwrap_or_default();
+        let text: String = text.trim().chars().take(QUERY_MAX_CHARS).collect();
+        if text.is_empty() {
+            return Ok(Redirect::temporary(&pages.link("")).into_response());
+        }
+        abuse::charge_address(Some(pages.tenant), Budget::Searches)?;
+        let search = Search {
+            limit: RESULTS_MAX,
+            scope: Scope::Related,
+            ..Search::new(&text, &pages.language)
+        };
+        let hits = retrieval::search(state, pages.tenant, search).await?;
+        let html = RENDERING.run(tenant, move || pages.search(&text, &hits)).await??;
+        return Ok(Html(html).into_response());
+    }
+    RENDERING
+        .run(tenant, move || render(&pages, &path, query.as_bytes()))
+        .await?
+}
+
+fn render(pages: &Pages, path: &str, query: &[u8]) -> Result<Response, Problem> {
+    let xml = |body: String| ([(header::CONTENT_TYPE, "application/xml; charset=utf-8")], body).into_response();
+    let number = parameter(query, "page").map_or(1, |number| number.parse().unwrap_or(0));
+    let segments: Vec<&str> = path.trim_end_matches('/').splitn(3, '/').collect();
+    let html = match segments[..] {
+        [""] => {
+            return Ok((
+                [(header::VARY, "accept-language")],
+                Redirect::temporary(&pages.link("")),
+            )
+                .into_response());
+        }
+        ["robots.txt"] => {
+            return Ok(format!(
+                "User-agent: *\nDisallow: /*/search?\nSitemap: {}/sitemap.xml\n",
+                pages.site.url
+            )
+            .into_response());
+        }
+        ["sitemap.xml"] => return pages.sitemap_index().map(xml),
+        ["logo"] => {
+            let logo = pages.site.settings.logo.as_deref().unwrap_or_default();
+            let logo = InlineImage::parse(logo).map_err(|_| unknown_page())?;
+            let headers = [
+                (header::CONTENT_TYPE, logo.media_type),
+                (header::CACHE_CONTROL, "max-age=60"),
+            ];
+            return Ok((headers, logo.bytes).into_response());
+        }
+        [language, "articles", name] => {
+            let published = pages.catalog.public(name).ok_or_else(unknown_page)?;
+            if !published.article.title.contains_key(language) {
+                let available = best_language(&published.article.title, language);
+                return Ok(Redirect::temporary(&pages.link_in(available, &article_path(name))).into_response());
+            }
+            pages.article(published, parameter(query, "voted"))
+        }
+        [language, ..] if language != pages.language => Err(unknown_page()),
+        [_] => pages.home(),
+        [_, "sitemap.xml"] => return pages.sitemap(number).ok_or_else(unknown_page)?.map(xml),
+        [_, "articles"] => pages.category(None, number).ok_or_else(unknown_page)?,
+        [_, "categories", name] => pages.category(Some(name), number).ok_or_else(unknown_page)?,
+        _ => Err(unknown_page()),
+    };
+    Ok(Html(html?).into_response())
+}
+
+/// Counts the answer to "Was this article helpful?", and redirects so that a reload does not send it again.
+async fn vote(
+    State(state): State<AppState>,
+    PathParams(target): PathParams<Target>,
+    ClientAddress(address): ClientAddress,
+    request: Request,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let pages = match open(&state, &target, &head.uri, &head.headers).await {
+        Ok(pages) => pages,
+        Err(problem) => return unbranded_error(problem),
+    };
+    let counted = async {
+        let (_, name) = target.path.split_once("/articles/").ok_or_else(unknown_page)?;
+        pages.catalog.public(name).ok_or_else(unknown_page)?;
+        if head
+            .headers
+            .get("sec-fetch-site")
+            .is_some_and(|site| site == "cross-site")
+        {
+            return Err(Problem::forbidden("other websites cannot send votes"));
+        }
+        abuse::charge_address(Some(pages.tenant), Budget::Feedback)?;
+        let form = input::whole(body, FORM_MAX_BYTES, input::deadline(FORM_MAX_BYTES)).await?;
+        let answer = parameter(&form, "helpful").filter(|answer| answer == "yes" || answer == "no");
+        let answer = answer.ok_or_else(|| Problem::bad_request("bad_parameter", "`helpful` must be `yes` or `no`"))?;
+        let key = (pages.tenant, name.to_owned(), address_key(address), answer == "yes");
+        let count = votes::vote(&state, pages.tenant, name, answer == "yes");
+        state.extension::<RecentVotes>().0.get_or_load(key, count).await?;
+        let location = format!("{}?voted={answer}#page.feedback", pages.link(&article_path(name)));
+        Ok((StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response())
+    };
+    let result = Box::pin(counted).await;
+    respond(&state, &pages, result)
+}

@@ -1,0 +1,110 @@
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use testing::{OWN_TENANT, TestNode, TestResponse, agent, customer};
+
+use super::{admin, article, node, put};
+use crate::catalog;
+
+const ARTICLE: &str = "knowledge/articles/returns";
+
+/// Saves a draft as an author who last saw `seen`.
+async fn save(node: &TestNode, seen: &Value, article: Value) -> TestResponse {
+    let version = |name: &str| seen[name].as_u64().unwrap_or(0);
+    let body = json!({ "article": article, "draft_version": version("draft_version"), "base_version": version("base_version") });
+    admin(node, "PUT", &format!("{ARTICLE}/draft"), Some(body)).await
+}
+
+async fn publish(node: &TestNode, seen: &Value) -> TestResponse {
+    let body = json!({ "draft_version": seen["draft_version"] });
+    admin(node, "POST", &format!("{ARTICLE}/publish"), Some(body)).await
+}
+
+async fn read(node: &TestNode, token: &str) -> TestResponse {
+    node.get("/v1/articles/returns/content", token).await
+}
+
+#[tokio::test]
+async fn readers_see_only_what_is_published() {
+    let (node, ann) = (node().await, customer("ann"));
+    let draft = save(&node, &Value::Null, article("Returns", "30 days")).await.ok();
+    assert_eq!(read(&node, &ann).await.problem(), (404, "unknown_article"));
+    let published = publish(&node, &draft).await.ok();
+    let mut internal = article("Returns", "60 days");
+    internal["internal"] = true.into();
+    save(&node, &published, internal).await.ok();
+    let list = admin(&node, "GET", "knowledge/articles?view=drafts&q=RET", None)
+        .await
+        .ok();
+    assert_eq!(
+        list["articles"][0]["internal"], false,
+        "it is public until the draft is published"
+    );
+    assert_eq!(read(&node, &ann).await.ok()["html"], "<p>30 days</p>\n");
+    node.post(
+        "/v1/articles/votes",
+        &ann,
+        json!({ "article": "returns", "helpful": true }),
+    )
+    .await
+    .ok();
+
+    let unpublished = admin(&node, "POST", &format!("{ARTICLE}/unpublish"), None).await.ok();
+    assert_eq!(read(&node, &agent("aiko")).await.status, 404);
+    assert_eq!(publish(&node, &unpublished).await.ok()["votes"]["helped"], 1);
+    assert_eq!(read(&node, &ann).await.status, 404);
+    assert_eq!(read(&node, &agent("aiko")).await.ok()["message"], "60 days");
+
+    admin(&node, "DELETE", ARTICLE, None).await.ok();
+    assert_eq!(admin(&node, "GET", "knowledge/articles", None).await.ok()["total"], 0);
+}
+
+#[tokio::test]
+async fn concurrent_changes_are_not_overwritten() {
+    let node = node().await;
+    let first = save(&node, &Value::Null, article("", "a")).await.ok();
+    assert_eq!(save(&node, &Value::Null, article("", "a")).await.ok(), first, "a retry");
+    assert_eq!(
+        save(&node, &Value::Null, article("", "b")).await.problem(),
+        (409, "stale_version")
+    );
+    assert_eq!(publish(&node, &first).await.problem(), (422, "invalid_value"));
+    let second = save(&node, &first, article("Returns", "c")).await.ok();
+    assert_eq!(publish(&node, &first).await.problem(), (409, "stale_version"));
+    put(&node, "article", "returns", article("Returns", "from a tenant file")).await;
+    assert_eq!(publish(&node, &second).await.problem(), (409, "stale_version"));
+}
+
+#[tokio::test]
+async fn an_article_that_exceeds_a_row_stays_a_draft() {
+    let node = node().await;
+    let draft = save(&node, &Value::Null, article("Returns", &"a".repeat(128 << 10)))
+        .await
+        .ok();
+    assert_eq!(publish(&node, &draft).await.problem().1, "too_large");
+    assert_eq!(admin(&node, "GET", ARTICLE, None).await.ok(), draft);
+}
+
+#[tokio::test]
+async fn the_catalog_reads_only_what_changed() {
+    let node = node().await;
+    let long = "A long article. ".repeat(7_500);
+    let changes = ["a", "b", "c", "d", "e"]
+        .map(|name| json!({ "kind": "article", "name": name, "resource": article(name, &long) }));
+    admin(&node, "POST", "resources", Some(json!({ "changes": changes })))
+        .await
+        .ok();
+    let before = catalog::refresh(&node.state, OWN_TENANT).await.unwrap();
+    assert_eq!(before.articles.len(), 5, "they fill several pages");
+    assert!(Arc::ptr_eq(
+        &before,
+        &catalog::refresh(&node.state, OWN_TENANT).await.unwrap()
+    ));
+
+    admin(&node, "DELETE", "resources/article/b", None).await.ok();
+    put(&node, "article", "c", article("New", "")).await;
+    let after = catalog::current(&node.state, OWN_TENANT).await.unwrap();
+    assert_eq!(Vec::from_iter(after.articles.keys()), ["a", "c", "d", "e"]);
+    assert_eq!(after.articles["c"].article.title["en"], "New");
+    assert!(Arc::ptr_eq(&before.articles["d"], &after.articles["d"]));
+}

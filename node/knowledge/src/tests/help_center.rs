@@ -1,0 +1,149 @@
+use axum::Router;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use engine::http::client_address::ClientAddress;
+use serde_json::json;
+use testing::{OWN_TENANT, TestNode, TestResponse};
+
+use super::{admin, article, node, put};
+use crate::help_center::router;
+
+async fn site() -> (TestNode, Router) {
+    let node = node().await;
+    let returns = json!({ "title": { "en": "Refund <policy>", "ja": "返金" }, "text": { "en": "A refund takes a week.", "ja": "一週間" } });
+    put(&node, "article", "returns", returns).await;
+    let settings = json!({ "title": { "en": "Tea" }, "published": true, "base_url": "https://help.example/" });
+    put(&node, "help_center", "default", settings).await;
+    let site = router(&node.state);
+    (node, site)
+}
+
+async fn get(site: &Router, path: &str) -> TestResponse {
+    let mut request = TestNode::request("GET", &format!("/help/{OWN_TENANT}/{path}"), None, None);
+    request
+        .headers_mut()
+        .insert("accept-language", "fr, en;q=0.5, ja-JP;q=0.8".parse().unwrap());
+    TestNode::send(site, request).await
+}
+
+async fn vote(site: &Router, name: &str) -> TestResponse {
+    let path = format!("/help/{OWN_TENANT}/en/articles/{name}");
+    let mut request = TestNode::request("POST", &path, None, Some("helpful=no".to_owned()));
+    request
+        .extensions_mut()
+        .insert(ClientAddress("192.0.2.1".parse().unwrap()));
+    TestNode::send(site, request).await
+}
+
+#[tokio::test]
+async fn no_page_shows_drafts_or_internal_articles() {
+    let (node, site) = site().await;
+    let mut hidden = article("Refund secret", "A secret refund.");
+    let draft = json!({ "article": hidden, "draft_version": 0, "base_version": 0 });
+    admin(&node, "PUT", "knowledge/articles/secret-draft/draft", Some(draft))
+        .await
+        .ok();
+    hidden["internal"] = true.into();
+    put(
+        &node,
+        "article_category",
+        "secrets",
+        json!({ "title": { "en": "Our secrets" } }),
+    )
+    .await;
+    put(&node, "article", "secret", hidden).await;
+    for path in [
+        "en",
+        "en/articles",
+        "en/articles/returns",
+        "en/search?q=refund",
+        "en/search?q=REF",
+        "en/sitemap.xml",
+    ] {
+        let text = get(&site, path).await.text;
+        assert!(
+            text.contains("articles/returns") && !text.contains("secret"),
+            "{path}: {text}"
+        );
+    }
+    for path in [
+        "en/articles/secret",
+        "en/articles/secret-draft",
+        "en/categories/secrets",
+        "en/articles?page=2",
+    ] {
+        assert_eq!(get(&site, path).await.status, 404, "{path}");
+    }
+    assert_eq!(vote(&site, "secret").await.status, 404);
+
+    put(&node, "help_center", "default", json!({ "title": { "en": "Tea" } })).await;
+    assert_eq!(get(&site, "en/articles/returns").await.status, 404);
+}
+
+#[tokio::test]
+async fn pages_are_escaped_and_name_their_translations() {
+    let (_node, site) = site().await;
+    assert_eq!(get(&site, "").await.header("location"), Some("ja"));
+    assert_eq!(
+        get(&site, "de/articles/returns").await.header("location"),
+        Some("../../en/articles/returns")
+    );
+    let page = get(&site, "en/articles/returns?utm_source=mail").await;
+    for expected in [
+        "<h1>Refund &lt;policy&gt;</h1>",
+        r#"rel="canonical" href="https://help.example/en/articles/returns""#,
+        r#"hreflang="ja" href="https://help.example/ja/articles/returns""#,
+    ] {
+        assert!(page.text.contains(expected), "{expected}: {}", page.text);
+    }
+    let policy = page.header("content-security-policy").unwrap();
+    assert!(policy.starts_with("default-src 'none'") && !policy.contains("script-src"));
+    assert!(
+        get(&site, "en/search?q=%22%3Cb")
+            .await
+            .text
+            .contains(r#"value="&quot;&lt;b""#)
+    );
+    assert!(
+        get(&site, "sitemap.xml")
+            .await
+            .text
+            .contains("https://help.example/ja/sitemap.xml?page=1")
+    );
+}
+
+#[tokio::test]
+async fn repeated_votes_count_once_and_are_rate_limited() {
+    let (node, site) = site().await;
+    let mut response = vote(&site, "returns").await;
+    for _ in 0..1_000 {
+        if response.status == 303 {
+            response = vote(&site, "returns").await;
+        }
+    }
+    assert!(
+        response.status == 429 && response.header("retry-after").is_some(),
+        "{response:?}"
+    );
+    let votes = admin(&node, "GET", "articles/votes?article=returns", None).await.ok();
+    assert_eq!(votes, json!({ "helped": 0, "did_not_help": 1 }));
+}
+
+#[tokio::test]
+async fn only_raster_images_are_stored() {
+    let (node, site) = site().await;
+    let upload = |file: &str| {
+        admin(
+            &node,
+            "POST",
+            "knowledge/images",
+            Some(json!({ "data": STANDARD.encode(file) })),
+        )
+    };
+    assert_eq!(upload("<svg/>").await.problem(), (422, "invalid_value"));
+    let stored = upload("GIF89a").await.ok();
+    let path = stored["path"].as_str().unwrap().splitn(4, '/').last().unwrap();
+    assert_eq!(get(&site, path).await.header("content-type"), Some("image/gif"));
+    admin(&node, "DELETE", &format!("knowledge/{path}"), None).await.ok();
+    assert_eq!(get(&site, path).await.status, 404);
+}

@@ -32,6 +32,6 @@ export default defineConfig({
   },
   server: {
     host: "127.0.0.1",
-    proxy: { "^/(v1/|web/|email-frame|cobrowse-frame|openapi.json)": { target: node, ws: true } },
+    proxy: { "^/(v1/|help/|web/|email-frame|cobrowse-frame|openapi.json)": { target: node, ws: true } },
   },
 });

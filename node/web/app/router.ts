@@ -3,6 +3,7 @@ import { contactRoutes } from "@/contacts/routes";
 import { getSession } from "@/data";
 import { withCatalogs } from "@/i18n";
 import { inboxRoutes } from "@/inbox/routes";
+import { knowledgeRoute } from "@/knowledge/routes";
 import { liveRoutes } from "@/live/routes";
 import { qualityRoute } from "@/quality/routes";
 import { reportsRoute } from "@/reports/routes";
@@ -60,6 +61,7 @@ export const router = createRouter({
       reportsRoute,
       workforceRoute,
       qualityRoute,
+      knowledgeRoute,
       ...settingsRoutes,
       accountRoute,
       notFoundRoute,

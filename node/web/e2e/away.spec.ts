@@ -4,7 +4,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import puppeteer, { type Page } from "puppeteer-core";
 import { test as base, CHROMIUM, expect, Staff } from "./support";
-import { click, clickButton, send, type, waitForText } from "./support/puppeteer";
+import { click, clickButton, inWidget, send, type, waitForText } from "./support/puppeteer";
 
 /** Chromium throttles timers to one per minute after a tab has been hidden for up to five minutes. */
 const BACKGROUND_MS = Number(process.env.KAIWA_BACKGROUND_MINUTES ?? 7) * 60_000;
@@ -49,8 +49,8 @@ const test = base.extend<{ session: Session }>({
     };
     try {
       const chat = await openTab("/chat", workspace.customer("ann").token);
-      await type(chat, "#start-text", "Hello?");
-      await click(chat, "#start-form .primary");
+      await type(chat, inWidget("#start-text"), "Hello?");
+      await click(chat, inWidget("#start-form .primary"));
       const inbox = await openTab("/inbox/mine", mia.token);
       await clickButton(inbox, "Go online");
       await clickButton(inbox, "Accept");
@@ -76,9 +76,9 @@ test.slow();
 
 test("a customer who navigates away is absent, and continues on return", async ({ workspace, mia, session }) => {
   const { inbox, chat, id, expectState } = session;
-  const customerSees = (text: string) => waitForText(chat, "#entries", text, BACK_MS);
+  const customerSees = (text: string) => waitForText(chat, inWidget("#entries"), text, BACK_MS);
   const customerSends = async (text: string) => {
-    await send(chat, "#text", text);
+    await send(chat, inWidget("#text"), text);
     await waitForText(inbox, "[role=log]", text, BACK_MS);
   };
   await chat.bringToFront();

@@ -2,9 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { checkScreen, expect, REPOSITORY, type Schemas, test } from "./support";
+import { flowBuilder } from "./support/builder";
 import { CustomerChat, checkPage, expectText, shopPage } from "./support/chat";
 import { agentInbox } from "./support/inbox";
-import { controls, save } from "./support/settings";
+import { controls } from "./support/settings";
 
 const QUESTION = "Google Playで課金した分の返金はいつですか";
 const SUGGESTION = "5営業日以内に返金いたします。";
@@ -89,39 +90,42 @@ test("a question goes through an article, a flow, a handoff and a summary", asyn
     await chat.shows("メールアドレスを教えてください");
   });
 
-  const author = await open(ada, "/settings/articles", { account: true });
-  const { button, link, field, group, option } = controls(author);
+  const author = await open(ada, "/reports/content-gaps", { account: true });
+  const { button, link, field, option } = controls(author);
   const card = (name: string) => author.getByRole("region", { name });
 
   await test.step("an author reviews the feedback, and writes and translates an article", async () => {
-    await expect(card("Content gaps")).toContainText(QUESTION);
+    await expect(author.getByRole("main")).toContainText(QUESTION);
+    await link("Knowledge").click();
     await author.locator('a[href$="name=refunds"]').click();
-    await expect(card("Feedback")).toContainText("Not helpful1");
+    await expect(card("Status")).toContainText("Not helpful1");
     await link("Back").click();
     await link("New article").click();
     await field("Title").fill("Parking");
     await field("Text").fill("Parking is free.");
-    await button("Translate into…").click();
+    await button("Add translation").click();
     await option("Japanese").click();
-    await expect(field("Text (Japanese)")).toHaveValue("駐車場は無料です。");
-    await save(author);
-    await card("Test search").getByRole("searchbox").fill("駐車できますか");
-    await author.keyboard.press("Enter");
-    await expect(link("駐車場")).toBeVisible();
+    await button("Translate with AI").click();
+    await expect(field("Text")).toHaveText("駐車場は無料です。");
+    await button("Publish").click();
+    await expect(card("Status")).toContainText("Published");
+    expect(await workspace.admin.post("/articles/search", { text: "駐車できますか", limit: 1 })).toMatchObject({
+      articles: [{ title: "駐車場" }],
+    });
     await checkScreen(author, "bots-author");
   });
 
-  await test.step("the author tests an edited flow before saving it", async () => {
-    await author.goto("/automation/flows/edit?name=answers");
-    await group("Step 4").locator("summary").click();
-    await field("Message (English)").fill("Ciao!");
-    await field("Write as a customer").fill("where can I park");
-    await author.keyboard.press("Enter");
-    await expect(card("Test chat")).toContainText("Parking is free.");
-    await button("Yes").click();
-    await expect(card("Test chat")).toContainText(/Ciao!.*Conversation ended/s);
+  await test.step("the author tests an edited flow before publishing it", async () => {
+    await author.goto("/automation/bots/edit?name=robo");
+    const builder = flowBuilder(author);
+    await author.getByRole("group").filter({ hasText: "Glad to hear it" }).press("Enter");
+    await builder.field("Message").fill("Ciao!");
+    await builder.say("is parking free");
+    await expect(builder.log).toContainText("Parking is free.");
+    await builder.button("Yes").click();
+    await expect(builder.log).toContainText(/Ciao!.*Conversation ended/s);
     await checkScreen(author, "bots-flow");
-    await save(author);
+    await builder.publish();
     await author.close();
   });
 

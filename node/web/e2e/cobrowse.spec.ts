@@ -231,7 +231,7 @@ test("without an allow-list only the layout is shared, also after changes in sha
 });
 
 test("nothing is shared without consent, and consent ends with the session", async ({ visit, mia }) => {
-  const { site, page, traffic, chat, id, ...ui } = await visit(SIMPLE);
+  const { site, page, traffic, id, ...ui } = await visit(SIMPLE);
   const hasRecorder = () =>
     site.evaluate(() => performance.getEntries().some(({ name }) => name.includes("recording")));
   await ui.request();
@@ -243,7 +243,6 @@ test("nothing is shared without consent, and consent ends with the session", asy
 
   await ui.start();
   expect(await hasRecorder()).toBe(true);
-  await chat.command("hide");
   await expect(ui.indicator).toBeVisible();
   await ui.viewer.getByRole("button", { name: "End" }).click();
   await ui.expectEnded();
@@ -255,7 +254,7 @@ test("nothing is shared without consent, and consent ends with the session", asy
   expect(JSON.stringify(await mia.entries(id))).not.toContain("Teapots");
 });
 
-for (const event of ["transfer", "close", "sign-out"]) {
+for (const event of ["transfer", "close", "signOut", "hide"]) {
   test(`the customer's browser ends co-browsing on ${event}`, async ({ visit, mia, ken, sue }) => {
     // The agent's own `end` is dropped, because the customer must not depend on it.
     const prepare = async (page: Page, role: string) =>
@@ -269,7 +268,7 @@ for (const event of ["transfer", "close", "sign-out"]) {
     await ken.goOnline();
     if (event === "transfer") await sue.update(id, { assignee: await ken.id() });
     else if (event === "close") await mia.close(id);
-    else await chat.command("signOut");
+    else await chat.command(event);
     await ui.expectEnded();
   });
 }
@@ -416,4 +415,24 @@ test("attribute changes reveal neither a password's length nor a masked choice",
     .flatMap((batch) => JSON.parse(batch))
     .flatMap(({ data }) => data.attributes ?? []);
   expect(changes.map(({ attributes }) => attributes)).toEqual([{ value: "••••••" }]);
+});
+
+test("typed text stays masked when the page splits it across elements", async ({ visit }) => {
+  const { site, copy, traffic, ...ui } = await visit({
+    "/": '<main><h1>Pay</h1><input id="card"><input id="holder"><div id="digits"></div><p id="match"></p></main>',
+    "/site.js": `card.oninput = () => { digits.innerHTML = card.value.replace(/./g, "<div>$&</div> "); };
+      holder.oninput = () => { match.innerHTML = holder.value.replace(/.{4}/, "Hello <b>$&</b>"); };`,
+  });
+  await ui.start();
+  await site.locator("#card").pressSequentially("40001239");
+  await site.locator("#holder").fill("Wilhelmina");
+  await expect(copy.locator("#match")).toHaveText("Hello xxxxxxxxxx");
+  await expect(copy.locator("#digits")).toHaveText("x x x x x x x x");
+  // The first keystroke is a single digit, which is not recognized.
+  expect(
+    traffic
+      .batches()
+      .join()
+      .match(/(?<="textContent":")\d/g),
+  ).toEqual(["4"]);
 });

@@ -8,10 +8,9 @@ import { strictSite } from "./support/cobrowse";
 import { frameOverflow, newsletter, REMOTE_IMAGES } from "./support/emails";
 import { reportViolations } from "./support/fixtures";
 import { expectRecording } from "./support/media";
-import { click, clickButton, send, type, waitForText } from "./support/puppeteer";
+import { click, clickButton, inWidget, send, type, waitForText } from "./support/puppeteer";
 
 const EDITOR = "[contenteditable=true]";
-const inWidget = (selector: string) => `kaiwa-widget >>>> ${selector}`;
 
 const test = base.extend<{ firefox: Browser }>({
   firefox: async ({ directory }, use) => {

@@ -89,7 +89,7 @@ test("the panel shows context, records and articles while one integration is dow
   await expect.poll(() => notes).toEqual(["Wants to return it"]);
 
   await section(page, "Articles").getByText("Returning an item").click();
-  await page.getByRole("button", { name: "Insert into draft" }).click();
+  await page.getByRole("button", { name: "Insert text" }).click();
   await expect(page.getByRole("textbox", { name: /^Reply/ })).toContainText("within 30 days");
 
   await checkScreen(page, "panel", { sizes: [{ width: 1440, height: 1900 }] });

@@ -1,19 +1,8 @@
-import { readdirSync, readFileSync } from "node:fs";
-import { checkScreen, DESKTOP, expect, type Page, REPOSITORY, type Schemas, test } from "./support";
+import { checkScreen, DESKTOP, expect, type Page, type Schemas, test } from "./support";
 import { fromMenu } from "./support/auth";
-import { controls, save, saveButton } from "./support/settings";
+import { controls, save } from "./support/settings";
 
 const SECRET = "c1f0a7d94be2486f9d3b57e08a6c2d41";
-
-function samples(directory: string): string[] {
-  const path = `${REPOSITORY}/ops/${directory}`;
-  const files = readdirSync(path).filter((file) => file.endsWith(".toml") && file !== "articles.toml");
-  return files.map((file) =>
-    readFileSync(`${path}/${file}`, "utf8")
-      .replaceAll('"…"', `"${SECRET}"`)
-      .replaceAll(/YOUR-ADDRESS|ten_…/g, "shop.test"),
-  );
-}
 
 async function unfoldAll(page: Page) {
   const unfold = (all: HTMLDetailsElement[]) =>
@@ -21,17 +10,11 @@ async function unfoldAll(page: Page) {
   await expect.poll(() => page.locator("main details").evaluateAll(unfold), { intervals: [50] }).toBe(0);
 }
 
-test("the generated form changes only the edited field of custom channels and sample flows", async ({
-  workspace,
-  ada,
-  open,
-}) => {
+test("the generated form changes only the edited field of custom channels", async ({ workspace, ada, open }) => {
   test.slow();
-  await workspace.load(...samples("bots"));
   const page = await open(ada, "/settings/channels", { account: true });
   const { link, field } = controls(page);
   const channels = await workspace.admin.get<Schemas["ChannelAccountPage"]>("/resources/channel");
-  const flows = await workspace.admin.get<Schemas["FlowPage"]>("/resources/flow");
   async function saveAndCompare(path: string, expected: object) {
     await save(page);
     expect((await workspace.admin.get<{ resource: object }>(`/resources/${path}`)).resource).toEqual(expected);
@@ -47,16 +30,6 @@ test("the generated form changes only the edited field of custom channels and sa
     if (name === "whatsapp") await checkScreen(page, "settings-generated");
     resource.http.send.per_second_max = 7;
     await saveAndCompare(`channel/${name}`, resource);
-  }
-  await link("Automation").click();
-  await link("Bot flows").click();
-  for (const { name, resource } of flows.resources) {
-    await link(name).click();
-    await expect(page.getByRole("button", { name: "Add step" })).toBeVisible();
-    await unfoldAll(page);
-    await field("Condition").first().fill("true");
-    const [first, ...others] = resource?.steps ?? [];
-    await saveAndCompare(`flow/${name}`, { ...resource, steps: [{ ...first, when: "true" }, ...others] });
   }
 });
 
@@ -91,40 +64,6 @@ test("a channel from the gallery stores its credentials as secrets", async ({ wo
   await fromMenu(page, "More actions", "Delete");
   await expect(page.getByRole("alertdialog").getByRole("listitem")).toHaveText(["Used by 1 channeltelegram"]);
   await expect(controls(page).button("Delete")).toBeDisabled();
-});
-
-test("a flow is built, and a bot answers with it", async ({ workspace, ada, open }) => {
-  const page = await open(ada, "/automation/flows/new", { account: true });
-  const { button, link, field, group, option } = controls(page);
-  await field("Name").fill("welcome");
-  await field("Message").fill("Your order {number}?");
-  await page.getByRole("button", { name: "Then" }).click();
-  await option("Collect input").click();
-  await field("Save to").fill("order");
-  await button("Add step").click();
-  await field("Message").last().fill("Welcome!");
-  await button("Move up").last().click();
-  await saveButton(page).click();
-  await expect(group("Step 2").getByRole("alert")).toBeVisible();
-  await field("Message").last().fill("Your order number?");
-  await save(page);
-
-  await link("Bots").click();
-  await link("New bot").click();
-  await field("Name").fill("Robo");
-  await button("Flow").click();
-  await option("welcome").click();
-  await button("Handoff queue").click();
-  await option("Billing").click();
-  await save(page);
-  await checkScreen(page, "settings-bot", { sizes: [DESKTOP] });
-  await button("Queues").click();
-  await option("Support").click();
-  await page.keyboard.press("Escape");
-  await button("Activate").click();
-  await expect(link("Edit queues and capacity")).toBeVisible();
-  const chat = await workspace.chat("Ann Lee", "Hello");
-  await expect.poll(chat.messages).toEqual(["Hello", "Welcome!", "Your order number?"]);
 });
 
 test("the other kinds can be created from their defaults", async ({ ada, open }) => {

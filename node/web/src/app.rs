@@ -15,7 +15,7 @@ use crate::policy::{NodeUrls, content_security_policy};
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 14] = [
+const SECTIONS: [&str; 15] = [
     "account",
     "automation",
     "companies",
@@ -23,6 +23,7 @@ const SECTIONS: [&str; 14] = [
     "conversations",
     "gallery",
     "inbox",
+    "knowledge",
     "live",
     "quality",
     "reports",

@@ -19,7 +19,8 @@ async function suggestReply(conversation: Conversation): Promise<void> {
     api.GET("/v1/conversations/{conversation}/suggestion", { params: pathOf(conversation) }),
   );
   if (!text) return toast(t("composer.suggest.none"), { description: error ?? undefined });
-  appendToReply(conversation.conversation, text);
+  const { toReply } = await import("@/knowledge/html");
+  appendToReply(conversation.conversation, toReply(text));
   const message = model ? t("composer.suggest.model", { model }) : t("composer.suggest.article");
   toast(message, { description: error ?? sources.map(({ title }) => title).join(" · ") });
 }

@@ -148,16 +148,19 @@ export function updateDraft(conversation: string, mode: Mode, update: (draft: Dr
   save(conversation, { ...drafts, mode: drafts.mode ?? mode, [mode]: update(drafts[mode] ?? {}) });
 }
 
-/** Appends plain text to the reply without changing the selected tab. */
-export function appendToReply(conversation: string, text: string): void {
+/** Appends plain text or formatted blocks to the reply without changing the selected tab. */
+export function appendToReply(conversation: string, text: string | JSONContent[]): void {
   updateDraft(conversation, "reply", (draft) => {
     const existing = plainText(draft.doc) ? (draft.doc?.content ?? []) : [];
-    return { ...draft, doc: { type: "doc", content: [...existing, ...paragraphs(text)] } };
+    return {
+      ...draft,
+      doc: { type: "doc", content: [...existing, ...(typeof text === "string" ? paragraphs(text) : text)] },
+    };
   });
 }
 
-/** Appends plain text to the reply, and shows the Reply tab. */
-export function insertIntoDraft(conversation: string, text: string): void {
+/** Appends plain text or formatted blocks to the reply, and shows the Reply tab. */
+export function insertIntoDraft(conversation: string, text: string | JSONContent[]): void {
   appendToReply(conversation, text);
   setMode(conversation, "reply");
 }

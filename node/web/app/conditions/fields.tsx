@@ -144,6 +144,13 @@ export function useFields(usage?: Usage): FieldDefinition[] {
         label: t("conditions.field.contact"),
         operators: isSegment ? [...PRESENCE, ...EQUALITY] : EQUALITY,
       },
+      {
+        id: "trusted.churn_risk",
+        label: t("conditions.field.churnRisk"),
+        description: t("conditions.hint.churnRisk"),
+        operators: ["at_least", "greater_than", "at_most", "less_than"],
+        usages: ["routing"],
+      },
       ...(isSegment ? CONTACT_FIELDS : []).map((name) => ({
         id: `field.${name}`,
         label: t(`contacts.field.${name}`),

@@ -2,6 +2,7 @@ import { useParams } from "@tanstack/react-router";
 import { useState } from "react";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
+import { RiskSection } from "@/reports/insights/RiskSection";
 import { Banner, Button, Properties, Property, RelativeTime, Section } from "@/ui";
 import { showError, withUndo } from "./actions";
 import { ContactActions } from "./ContactActions";
@@ -35,6 +36,7 @@ export function ContactPage() {
               <ContactDetails contact={contact} />
               <Duplicates contact={contact} onMerge={setDuplicate} />
             </section>
+            <RiskSection customer={contact.customer} />
             <Merges contact={contact} />
             <Properties className={styles.metadata}>
               {isExternalId(contact.customer) && (

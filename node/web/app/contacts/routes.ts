@@ -18,7 +18,7 @@ export const contactRoutes = [
     getParentRoute,
     path: "/contacts/$id",
     remountDeps: ({ params }) => params,
-    component: lazyPage(() => import("./ContactPage"), "ContactPage"),
+    component: lazyPage(() => withCatalogs(import("./ContactPage"), "insights"), "ContactPage"),
   }),
   createRoute({
     getParentRoute,

@@ -1,5 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { AlarmClock, Merge, PhoneOutgoing, ShieldAlert, Timer } from "lucide-react";
+import { AiPart } from "@/ai/lazy";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { command, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
@@ -38,6 +39,7 @@ export function Notices({ conversation }: { conversation: Conversation }) {
   return (
     <div className={styles.notices}>
       {isWrappingUp && <WrapUp conversation={conversation} />}
+      <AiPart part="approvals" conversation={conversation} />
       {quarantine && (
         <Banner tone="warning" icon={ShieldAlert} title={t("conversation.quarantine.reason", { reason: quarantine })}>
           {t("conversation.quarantine.hint")}

@@ -8,8 +8,10 @@ export type Language = keyof typeof LANGUAGES;
 /** The areas that are left out of the first load. */
 export const LAZY_CATALOGS = {
   account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
+  ai: { en: () => import("./en/ai.json"), ja: () => import("./ja/ai.json") },
   auth: { en: () => import("./en/auth.json"), ja: () => import("./ja/auth.json") },
   automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
+  bots: { en: () => import("./en/bots.json"), ja: () => import("./ja/bots.json") },
   chat: { en: () => import("./en/chat.json"), ja: () => import("./ja/chat.json") },
   cobrowse: { en: () => import("./en/cobrowse.json"), ja: () => import("./ja/cobrowse.json") },
   conditions: { en: () => import("./en/conditions.json"), ja: () => import("./ja/conditions.json") },
@@ -23,6 +25,7 @@ export const LAZY_CATALOGS = {
   slas: { en: () => import("./en/slas.json"), ja: () => import("./ja/slas.json") },
   templates: { en: () => import("./en/templates.json"), ja: () => import("./ja/templates.json") },
   reports: { en: () => import("./en/reports.json"), ja: () => import("./ja/reports.json") },
+  insights: { en: () => import("./en/insights.json"), ja: () => import("./ja/insights.json") },
   live: { en: () => import("./en/live.json"), ja: () => import("./ja/live.json") },
   system: { en: () => import("./en/system.json"), ja: () => import("./ja/system.json") },
   audit: { en: () => import("./en/audit.json"), ja: () => import("./ja/audit.json") },
@@ -38,6 +41,7 @@ export const LAZY_CATALOGS = {
   workforce: { en: () => import("./en/workforce.json"), ja: () => import("./ja/workforce.json") },
   planning: { en: () => import("./en/planning.json"), ja: () => import("./ja/planning.json") },
   shifts: { en: () => import("./en/shifts.json"), ja: () => import("./ja/shifts.json") },
+  knowledge: { en: () => import("./en/knowledge.json"), ja: () => import("./ja/knowledge.json") },
   quality: { en: () => import("./en/quality.json"), ja: () => import("./ja/quality.json") },
 };
 type Lazy = typeof LAZY_CATALOGS;

@@ -2,7 +2,7 @@ import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "luc
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
 import { CobrowseViewer, useCobrowsing } from "@/cobrowse/state";
 import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
-import { t } from "@/i18n";
+import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/shell/commands";
 import { lazyPage } from "@/shell/lazyPage";
 import {
@@ -23,7 +23,7 @@ import styles from "./Inbox.module.css";
 import { ROOM_FOR, useLayout } from "./layout";
 
 const ConversationPane = lazyPage(() => import("@/conversation/ConversationPane"), "ConversationPane");
-const SidePanel = lazyPage(() => import("@/panel/SidePanel"), "SidePanel");
+const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "insights"), "SidePanel");
 
 /** Loads the code of a conversation at the user's first input, so that it delays neither the list nor the first click. */
 function preloadOnInput() {

@@ -1,12 +1,17 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
-import { CornerDownLeft, FileText } from "lucide-react";
+import type { JSONContent } from "@tiptap/core";
+import { FileText } from "lucide-react";
 import { useState } from "react";
 import { insertIntoDraft } from "@/composer/drafts";
 import { api, keys, unwrap, useCan, useTranscripts } from "@/data";
 import { language, t } from "@/i18n";
-import { Badge, Button, ErrorState, SearchField, Section, Skeleton } from "@/ui";
+import { Isolated } from "@/shell/Isolated";
+import { lazyPage } from "@/shell/lazyPage";
+import { Badge, ErrorState, SearchField, Section, Skeleton } from "@/ui";
 import styles from "./Panel.module.css";
+
+const ArticleReader = lazyPage(() => import("@/knowledge/ArticleReader"), "ArticleReader");
 
 async function findArticles(conversation: string, text: string) {
   if (text) return (await unwrap(api.POST("/v1/articles/search", { body: { text, language } }))).articles;
@@ -16,6 +21,7 @@ async function findArticles(conversation: string, text: string) {
 
 function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
   const [text, setText] = useState("");
+  const [opened, setOpened] = useState<string[]>([]);
   const canWrite = useCan("conversations:handle", "conversations:write");
   const lastQuestion = useTranscripts(
     (all) =>
@@ -26,6 +32,10 @@ function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
     queryFn: () => findArticles(id, text),
     placeholderData: keepPreviousData,
   });
+  function insert(content: JSONContent[]) {
+    insertIntoDraft(id, content);
+    onInsert?.();
+  }
   return (
     <div className={styles.stack}>
       <SearchField
@@ -42,7 +52,7 @@ function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
         <p className={styles.muted}>{t(text ? "panel.articles.none" : "panel.articles.noSuggestions")}</p>
       )}
       {data?.map((article) => (
-        <details key={article.name} className={styles.card}>
+        <details key={article.name} className={styles.card} onToggle={() => setOpened([...opened, article.name])}>
           <summary>
             <FileText size={14} />
             <span lang={article.language} className={styles.lines}>
@@ -50,20 +60,14 @@ function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
             </span>
             {article.internal && <Badge tone="note">{t("panel.articles.internal")}</Badge>}
           </summary>
-          <p lang={article.language} className={styles.text}>
-            {article.text}
-          </p>
-          {canWrite && !article.internal && (
-            <Button
-              size="sm"
-              icon={CornerDownLeft}
-              onPress={() => {
-                insertIntoDraft(id, article.text);
-                onInsert?.();
-              }}
-            >
-              {t("panel.articles.insert")}
-            </Button>
+          {opened.includes(article.name) && (
+            <Isolated>
+              <ArticleReader
+                name={article.name}
+                language={article.language}
+                onInsert={canWrite && !article.internal ? insert : undefined}
+              />
+            </Isolated>
           )}
         </details>
       ))}

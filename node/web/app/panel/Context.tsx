@@ -3,7 +3,7 @@ import { Link } from "@tanstack/react-router";
 import { Sparkles } from "lucide-react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { customerName } from "@/data";
-import { locale, t } from "@/i18n";
+import { isMessageKey, locale, t } from "@/i18n";
 import { Badge, Identifier, Properties, Property, Section } from "@/ui";
 import { attributeLabel, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
 import styles from "./Panel.module.css";
@@ -20,6 +20,8 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
       </Link>
     );
   if (name === "language" && /^[a-z]{2,3}(-[a-z]{2})?$/i.test(text)) return languages.of(text);
+  const reason = `insights.handoff.${text}`;
+  if (key === "staff.handoff_reason" && isMessageKey(reason)) return t(reason);
   if (!isWebUrl(text)) return <Identifier>{text}</Identifier>;
   return (
     <a href={text} title={text} target="_blank" rel="noreferrer" className={styles.clamp}>

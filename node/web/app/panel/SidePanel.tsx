@@ -1,7 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { startTransition, useEffect, useState } from "react";
+import { AiPart } from "@/ai/lazy";
 import { ContactCard } from "@/contacts/ContactCard";
 import { useCan, useResources } from "@/data";
+import { RiskSection } from "@/reports/insights/RiskSection";
 import { ErrorBoundary, SkeletonRows } from "@/ui";
 import { Articles } from "./Articles";
 import { Context, Summary } from "./Context";
@@ -28,6 +30,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   }, []);
   const lookups = [
     canReadContacts && <ContactCard key="contact" customer={conversation.customer} />,
+    canReadContacts && <RiskSection key="risk" hidesLow customer={conversation.customer} />,
     <Context key="context" conversation={conversation} />,
     ...integrations.map(({ name }) => (
       <Integration key={`integration ${name}`} name={name} conversation={conversation} />
@@ -40,6 +43,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
     <Details key="details" conversation={conversation} />,
     <Sla key="sla" conversation={conversation} />,
     <Summary key="summary" conversation={conversation} />,
+    <AiPart key="ai" part="trace" conversation={conversation} />,
     ...(isSettled ? lookups : [<SkeletonRows key="loading" count={2} />]),
   ];
   return sections.map((section) => section && <ErrorBoundary key={section.key}>{section}</ErrorBoundary>);

@@ -4,8 +4,10 @@ import { humanize } from "@/ui/format";
 
 /** Attributes that kaiwa keeps for itself, or that have their own place on the screen. */
 const TECHNICAL = new Set([
+  "ai_agent",
   "answer_until_ms",
   "cc",
+  "churn_risk",
   "contact_company",
   "external_id",
   "in_call",

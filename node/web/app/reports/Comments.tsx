@@ -29,7 +29,8 @@ export function Answers({ comments }: Pick<Listed, "comments">) {
 
 export function Comments() {
   const [metric, setMetric] = useState<(typeof METRICS)[number]>("comments");
-  const result = useReportConversations({ ...useReportUrl().query, metric, limit: 20 });
+  const { query, timeZone } = useReportUrl();
+  const result = useReportConversations({ ...query, metric, limit: 20 });
   const items = METRICS.map((id) => ({ id, label: t(`reports.show.${id}`) }));
   return (
     <Panel
@@ -39,6 +40,7 @@ export function Comments() {
     >
       <ConversationList
         result={result}
+        timeZone={timeZone}
         emptyTitle={t("reports.comments.empty")}
         renderText={(one) => <Answers {...one} />}
         renderValue={(one) => <Scores {...one} />}

@@ -1,4 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
+import type { InfiniteData, UseInfiniteQueryResult } from "@tanstack/react-query";
 import type { ReactNode } from "react";
 import { Link } from "react-aria-components";
 import { useNames } from "@/data";
@@ -6,14 +7,14 @@ import { locale, t } from "@/i18n";
 import { Loaded } from "@/settings/kit";
 import { Banner, ChannelIcon, EmptyState } from "@/ui";
 import { LoadMore } from "./LoadMore";
-import type { useReportConversations } from "./queries";
 import styles from "./Reports.module.css";
-import { useReportUrl } from "./useReportUrl";
 
 export type Listed = Schemas["ReportConversation"];
 
 interface ConversationListProps {
-  result: ReturnType<typeof useReportConversations>;
+  result: UseInfiniteQueryResult<InfiniteData<Omit<Schemas["ReportConversationPage"], "next_cursor">>>;
+  /** Defaults to the browser's. */
+  timeZone?: string;
   emptyTitle: string;
   /** Opens each conversation beside its quality review, instead of in the inbox. */
   opensReviews?: boolean;
@@ -21,9 +22,15 @@ interface ConversationListProps {
   renderValue: (conversation: Listed) => ReactNode;
 }
 
-export function ConversationList({ result, emptyTitle, opensReviews, renderText, renderValue }: ConversationListProps) {
+export function ConversationList({
+  result,
+  timeZone,
+  emptyTitle,
+  opensReviews,
+  renderText,
+  renderValue,
+}: ConversationListProps) {
   const { agentName, queueName } = useNames();
-  const { timeZone } = useReportUrl();
   const time = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
   const details = ({ number, contact_name, queue, assignee, started_at_ms }: Listed) =>
     [`#${number}`, contact_name, queue && queueName(queue), assignee && agentName(assignee), time.format(started_at_ms)]

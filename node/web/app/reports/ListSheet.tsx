@@ -18,7 +18,7 @@ const ORDERS = ["newest", "highest", "lowest"] as const;
 export function ListSheet({ summary }: { summary: Summary }) {
   const { report, search, go } = useReportUrl();
   const metric = summary.metrics.find(({ key }) => key === search.get("list"));
-  const close = () => go({ list: undefined, row: undefined, point: undefined, previous: undefined });
+  const close = () => go({ list: undefined, row: undefined, rows: undefined, point: undefined, previous: undefined });
   const List = report === "workload" ? Intervals : Conversations;
   return (
     metric && (
@@ -45,7 +45,7 @@ function useNumber({ summary, metric }: ListProps) {
   const values = row !== undefined ? group?.values : point !== undefined ? period.series[point]?.values : period.totals;
   const scope = [group?.label, point === undefined ? formatPeriod(period) : pointLabels(summary, period)[point]];
   return {
-    params: { ...query, metric: metric.key, row, point, previous },
+    params: { ...query, by: summary.by, metric: metric.key, row, point, previous },
     number: values?.[summary.metrics.indexOf(metric)],
     scope: scope.filter(Boolean).join(" · "),
   };
@@ -85,7 +85,7 @@ function Intervals({ summary, metric }: ListProps) {
 }
 
 function Conversations({ summary, metric }: ListProps) {
-  const { report } = useReportUrl();
+  const { report, timeZone } = useReportUrl();
   const readsAll = useCan("conversations:read");
   // The conversations that need attention come first.
   const worstFirst = metric.higher_is_better && !metric.currency && metric.unit !== "number" ? "lowest" : "highest";
@@ -105,7 +105,10 @@ function Conversations({ summary, metric }: ListProps) {
     if (metric.currency) return formatValue({ ...metric, unit: "money" }, value);
     if (metric.unit !== "percent" || metric.key === "quality_score") return formatValue(metric, value);
     return (
-      <Badge icon={value ? Check : X} tone={value ? "success" : "danger"}>
+      <Badge
+        icon={value ? Check : X}
+        tone={Boolean(value) === (metric.higher_is_better ?? true) ? "success" : "danger"}
+      >
         {t(value ? "common.yes" : "common.no")}
       </Badge>
     );
@@ -138,6 +141,7 @@ function Conversations({ summary, metric }: ListProps) {
       </div>
       <ConversationList
         result={result}
+        timeZone={timeZone}
         emptyTitle={t("reports.noConversations")}
         opensReviews={opensReviews}
         renderText={renderText}

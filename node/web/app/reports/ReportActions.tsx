@@ -10,8 +10,7 @@ import type { Summary } from "./model";
 import styles from "./Reports.module.css";
 import { toSearch, useReportUrl } from "./useReportUrl";
 
-export function Definitions({ summary }: { summary: Summary }) {
-  const { report } = useReportUrl();
+export function Definitions({ terms }: { terms: { label: string; definition: string }[] }) {
   const [isOpen, setOpen] = useState(false);
   const title = t("reports.definitions");
   const trigger = { icon: BookOpen, onPress: () => setOpen(true) };
@@ -27,16 +26,12 @@ export function Definitions({ summary }: { summary: Summary }) {
       )}
       <Sheet title={title} className={styles.sheet} isOpen={isOpen} onOpenChange={setOpen}>
         <dl tabIndex={0} className={styles.definitions}>
-          {summary.metrics.map(({ key, label, definition }) => (
-            <div key={key}>
+          {terms.map(({ label, definition }) => (
+            <div key={label}>
               <dt>{label}</dt>
               <dd>{definition}</dd>
             </div>
           ))}
-          <div>
-            <dt>{t("reports.counting")}</dt>
-            <dd>{t(report === "workload" ? "reports.counting.workload" : "reports.counting.conversations")}</dd>
-          </div>
         </dl>
       </Sheet>
     </>

@@ -3,6 +3,7 @@ import { Loaded, SettingsPage, useCanWrite } from "@/settings/kit";
 import { Banner, LinkButton, Spinner } from "@/ui";
 import { Breakdown } from "./Breakdown";
 import { Comments } from "./Comments";
+import { HandoffReasons } from "./insights/HandoffReasons";
 import { ListSheet } from "./ListSheet";
 import type { Summary } from "./model";
 import { useSummary } from "./queries";
@@ -15,13 +16,14 @@ import { useReportUrl } from "./useReportUrl";
 const COMPARISONS: string[] = ["agents", "teams", "queues", "channels", "tags"];
 
 export function ReportPage() {
-  const { report, query } = useReportUrl();
+  const { report, query, search } = useReportUrl();
   const result = useSummary(query);
   const isTableFirst = COMPARISONS.includes(report);
+  const counting = t(report === "workload" ? "reports.counting.workload" : "reports.counting.conversations");
   const actions = result.data && (
     <>
       {result.isPlaceholderData && <Spinner />}
-      <Definitions summary={result.data} />
+      <Definitions terms={[...result.data.metrics, { label: t("reports.counting"), definition: counting }]} />
       <ExportMenu summary={result.data} />
     </>
   );
@@ -37,7 +39,8 @@ export function ReportPage() {
             <Trend summary={summary} />
             {!isTableFirst && <Breakdown summary={summary} />}
             {report === "satisfaction" && <Comments />}
-            <ListSheet summary={summary} />
+            {report === "bots" && <HandoffReasons />}
+            {!search.has("rows") && <ListSheet summary={summary} />}
           </>
         )}
       </Loaded>

@@ -1,15 +1,18 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import {
+  BookDashed,
   Bot,
   CalendarCheck,
   CalendarClock,
   ClipboardCheck,
   Clock,
   Coins,
+  HeartCrack,
   Layers,
   LayoutDashboard,
   Lock,
   MessagesSquare,
+  Shapes,
   Smile,
   Tags,
   Timer,
@@ -27,6 +30,9 @@ import { NotFoundPage } from "@/shell/StatusPages";
 import { EmptyState, useIsPhone } from "@/ui";
 import { AdherencePage } from "./AdherencePage";
 import { CostsPage } from "./CostsPage";
+import { ChurnRiskPage } from "./insights/ChurnRiskPage";
+import { ContentGapsPage } from "./insights/ContentGapsPage";
+import { TopicsPage } from "./insights/TopicsPage";
 import { DIMENSIONS } from "./model";
 import { ReportPage } from "./ReportPage";
 import { SchedulesPage } from "./SchedulesPage";
@@ -36,6 +42,9 @@ const PAGES = [
   { id: "queues", group: "conversations", icon: Layers },
   { id: "channels", group: "conversations", icon: MessagesSquare },
   { id: "tags", group: "conversations", icon: Tags },
+  { id: "topics", group: "insights", icon: Shapes },
+  { id: "content-gaps", group: "insights", icon: BookDashed },
+  { id: "churn-risk", group: "insights", icon: HeartCrack },
   { id: "agents", group: "people", icon: User },
   { id: "teams", group: "people", icon: Users },
   { id: "workload", group: "people", icon: Clock },
@@ -50,6 +59,9 @@ const PAGES = [
 ] as const;
 
 const SPECIAL_PAGES: Record<string, () => ReactElement> = {
+  topics: TopicsPage,
+  "content-gaps": ContentGapsPage,
+  "churn-risk": ChurnRiskPage,
   adherence: AdherencePage,
   schedules: SchedulesPage,
   costs: CostsPage,
@@ -68,8 +80,11 @@ export function ReportsLayout(): ReactElement {
   const isPhone = useIsPhone();
   const canRead = useCan("reports:read");
   const canManage = useCan("settings:read");
-  const seesSchedules = useCan("workforce:read");
-  const pages = PAGES.filter(({ id, group }) => (id === "adherence" ? seesSchedules : canManage || group !== "manage"));
+  const allowed: Record<string, boolean> = {
+    adherence: useCan("workforce:read"),
+    "churn-risk": useCan("contacts:read"),
+  };
+  const pages = PAGES.filter(({ id, group }) => allowed[id] ?? (canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);
   useEffect(() => {
     if (!id && !isPhone) void navigate({ href: "/reports/overview", replace: true });
@@ -84,7 +99,7 @@ export function ReportsLayout(): ReactElement {
     segments,
     search,
     title: t(`reports.page.${page.id}`),
-    description: page.group === "manage" ? t(`reports.about.${page.id}`) : undefined,
+    description: page.group === "manage" || page.group === "insights" ? t(`reports.about.${page.id}`) : undefined,
     icon: page.icon,
   };
   return (

@@ -168,6 +168,13 @@ function ScheduleFields({
               {...form.text(dimension)}
             />
           ))}
+          {(report === "bots" || form.value.handoff_reason) && (
+            <TextField
+              label={t("reports.by.handoff_reason")}
+              placeholder={any.placeholder}
+              {...form.text("handoff_reason")}
+            />
+          )}
         </FieldRow>
       </Advanced>
     </>

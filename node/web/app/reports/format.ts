@@ -33,7 +33,11 @@ export function formatPeriod({ from, to }: { from: string; to: string }): string
 }
 
 /** Names the intervals of a period. `isBrief` omits the date from the hours of a single day. */
-export function pointLabels({ interval, time_zone }: Summary, period: Summary["current"], isBrief = false): string[] {
+export function pointLabels(
+  { interval, time_zone }: Pick<Summary, "interval" | "time_zone">,
+  period: { from: string; to: string; series: { start_ms: number }[] },
+  isBrief = false,
+): string[] {
   const day = { month: "short", day: "numeric" } as const;
   const options: Record<Summary["interval"], Intl.DateTimeFormatOptions> = {
     hour: { ...(isBrief && period.from === period.to ? {} : day), hour: "numeric" },

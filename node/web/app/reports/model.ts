@@ -30,6 +30,7 @@ export const DIMENSIONS = [
   "topic",
   "disposition",
   "sla",
+  "handoff_reason",
 ] as const satisfies Dimension[];
 export const COMPARISONS = ["previous", "year", "none"] as const;
 export const INTERVALS = ["hour", "day", "week", "month"] as const;
@@ -37,7 +38,7 @@ export const CHANNELS = ["web_chat", "email", "voice", "sms", "whatsapp", "line"
 
 /** Returns what a report can be grouped and filtered by. */
 export const dimensionsOf = (report?: ReportKind | null): readonly Dimension[] =>
-  report === "workload" ? ["agent", "team"] : DIMENSIONS;
+  report === "workload" ? ["agent", "team"] : DIMENSIONS.filter((id) => report === "bots" || id !== "handoff_reason");
 
 export const oneOf = <Option extends string>(options: readonly Option[], value?: string | null) =>
   options.find((option) => option === value);

@@ -3,7 +3,7 @@ import { loadCatalog } from "@/i18n";
 import { lazyPage } from "@/shell/lazyPage";
 import { appRoute } from "@/shell/routes";
 
-const CATALOGS = ["reports", "settings", "schema"] as const;
+const CATALOGS = ["reports", "insights", "settings", "schema"] as const;
 const load = async () => (await Promise.all([import("./ReportsLayout"), ...CATALOGS.map(loadCatalog)]))[0];
 
 export const reportsRoute = createRoute({

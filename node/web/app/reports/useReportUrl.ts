@@ -13,7 +13,7 @@ export function useReportUrl() {
   const report = oneOf(REPORTS, base.split("/").at(-1)) ?? "overview";
   const [from, to, zone] = [search.get("from"), search.get("to"), search.get("time_zone")];
   const timeZone = zone && isTimeZone(zone) ? zone : browserZone();
-  const preset = oneOf(PERIODS, search.get("period")) ?? "30d";
+  const preset = oneOf(PERIODS, search.get("period")) ?? (base.endsWith("/topics") ? "7d" : "30d");
   const query: ReportQuery = {
     report,
     ...(from && to ? { from, to } : datesOf(preset, timeZone)),

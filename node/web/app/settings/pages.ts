@@ -3,7 +3,6 @@ import {
   Archive,
   Ban,
   Blocks,
-  BookOpen,
   Bot,
   Building2,
   CalendarClock,
@@ -27,6 +26,7 @@ import {
   MessageCircle,
   MessageSquareText,
   Phone,
+  Plug,
   Radio,
   Rocket,
   Scale,
@@ -44,7 +44,7 @@ import {
   UsersRound,
   Video,
   Webhook,
-  Workflow,
+  Wrench,
   Zap,
 } from "lucide-react";
 import type { ComponentType } from "react";
@@ -125,9 +125,10 @@ export const PAGES = {
       page("surveys", Smile, READ, lazy(() => import("./surveys/SurveysPage"), "SurveysPage", "outbound")),
     ]),
     ...group("knowledge", [
-      page("articles", BookOpen, CONTENT, lazy(() => import("./knowledge"), "ArticlesPage", "resources")),
       page("assistants", Sparkles, READ, lazy(() => import("./knowledge"), "AssistantsPage", "resources")),
-      page("ai-providers", Cpu, READ, lazy(() => import("./knowledge"), "ProvidersPage", "resources")),
+      page("ai-providers", Cpu, READ, lazy(() => import("@/ai/settings"), "ProvidersPage", "ai")),
+      page("ai-tools", Wrench, READ, lazy(() => import("@/ai/settings"), "ToolsPage", "ai")),
+      page("mcp-servers", Plug, READ, lazy(() => import("@/ai/settings"), "McpServersPage", "ai")),
     ]),
     ...group("developers", [
       page("integrations", Blocks, READ, lazy(() => import("./integrations/IntegrationsPage"), "IntegrationsPage", "outbound")),
@@ -155,8 +156,8 @@ export const PAGES = {
       page("simulation", FlaskConical, ["reports:read"], lazy(() => import("@/automation/simulation/SimulationPage"), "SimulationPage", "policy", "conditions")),
     ]),
     ...group("outreach", [
-      page("bots", Bot, READ, lazy(() => import("./bots"), "BotsPage", "resources")),
-      page("flows", Workflow, READ, lazy(() => import("./bots"), "FlowsPage", "resources")),
+      page("bots", Bot, READ, lazy(() => import("./bots/BotsPage"), "BotsPage", "bots")),
+      page("ai-agents", Sparkles, READ, lazy(() => import("@/ai/settings"), "AgentsPage", "ai", "bots")),
       page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound")),
     ]),
   ],

@@ -1,6 +1,7 @@
 import type { Permission } from "@kaiwa/sdk";
 import {
   Activity,
+  BookOpen,
   CalendarRange,
   ChartColumn,
   ClipboardCheck,
@@ -13,7 +14,17 @@ import {
 } from "lucide-react";
 
 export interface Destination {
-  id: "inbox" | "contacts" | "search" | "live" | "reports" | "workforce" | "quality" | "automation" | "settings";
+  id:
+    | "inbox"
+    | "contacts"
+    | "search"
+    | "live"
+    | "reports"
+    | "workforce"
+    | "quality"
+    | "knowledge"
+    | "automation"
+    | "settings";
   href: string;
   icon: LucideIcon;
   /** The user needs one of these. */
@@ -69,6 +80,13 @@ const DESTINATIONS: Destination[] = [
     shortcut: "g q",
   },
   {
+    id: "knowledge",
+    href: "/knowledge",
+    icon: BookOpen,
+    permissions: ["settings:read", "content:write"],
+    sections: ["knowledge"],
+  },
+  {
     id: "automation",
     href: "/automation",
     icon: Zap,
@@ -104,7 +122,7 @@ export function homePath(granted: readonly Permission[]): string {
 
 /** Returns whether a path is a signed-in page of this application, as opposed to an API route. */
 export function isAppPath(path: string): boolean {
-  return /^\/(inbox|conversations|search|contacts|companies|live|reports|workforce|quality|automation|settings|account)($|[/?#])/.test(
+  return /^\/(inbox|conversations|search|contacts|companies|live|reports|workforce|quality|knowledge|automation|settings|account)($|[/?#])/.test(
     path,
   );
 }

@@ -41,3 +41,54 @@ test("a chat from the sample shop of `kaiwa demo` reaches the inbox, across a fa
   await chat.page.locator("#cart-link").click();
   await expect(copy.getByText("Cast iron pot: € 64")).toBeVisible();
 });
+
+test("the demo's AI agent answers, looks up an order and hands off, each while the leader is killed", async ({
+  page,
+  context,
+  launch,
+  request,
+}) => {
+  test.slow();
+  const port = await freePort([1, 2, 3, 101, 102, 103, 201, 202, 203]);
+  const demo = launch(KAIWA, ["demo", "--data", "demo", "--port-base", String(port), "--customers-per-minute", "0"]);
+  const { origin } = new URL(await demo.printed(/http\S+\/shop/, 300_000));
+  await demo.printed(/a script, not an LLM/, 1000);
+  await page.goto(origin);
+  const agent = agentInbox(page);
+  await agent.goOnline();
+  const chat = await CustomerChat.visit(await context.newPage(), `${origin}/shop`);
+  await chat.page.getByRole("button", { name: "Sign in" }).click();
+  await expect(chat.page.getByText("Welcome back, Emma")).toBeVisible();
+  await chat.launcher.click();
+  await chat.start("Cancel my order.");
+  await chat.page.getByRole("button", { name: "Yes", exact: true }).click();
+  await chat.shows("Your order is canceled.");
+
+  const cluster = async () => (await (await request.get(`${origin}/demo/state`)).json()).cluster;
+  const control = async (node: number, action: string) =>
+    expect(await request.post(`${origin}/demo/nodes/${node}/${action}`, { headers: { "x-kaiwa-demo": "1" } })).toBeOK();
+  const exchanges = [
+    ["How do I care for a cast iron pot?", "Source: Caring for cast iron"],
+    ["Where is my order?", "Shipped · Cast iron pot"],
+    ["Do you host birthday parties?", "colleague"],
+  ] as const;
+  for (const [question, reply] of exchanges) {
+    let leader = 0;
+    await expect(async () => {
+      const state = await cluster();
+      expect(state.nodes.map(({ answers }: { answers: boolean }) => answers)).toEqual([true, true, true]);
+      leader = state.leaders[state.tenant_shard][0];
+      expect(leader).toBeGreaterThan(0);
+    }).toPass();
+    await chat.send(question);
+    await control(leader, "kill");
+    await expect(chat.transcript).toContainText(reply, { timeout: 60_000 });
+    await control(leader, "start");
+  }
+
+  await agent.accept();
+  await expect(agent.log).toContainText("AI summary: The customer needs help with “Do you host birthday parties?”");
+  for (const [, reply] of exchanges) await expect(agent.log.getByText(reply)).toHaveCount(1);
+  await checkScreen(page, "sample-shop-ai-handoff");
+  await checkPage(chat.page, "sample-shop-ai");
+});

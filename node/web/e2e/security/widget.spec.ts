@@ -19,6 +19,7 @@ const test = base.extend<{ site: Site }>({
     const origin = await serve(({ url = "" }) => shopPage(workspace, { widget: url.slice(1) }));
     await workspace.load(`widget = [
       { name = "shop", origins = ["${origin}"] },
+      { name = "outlet", origins = ["${origin}"] },
       { name = "guarded", origins = ["${origin}"], challenge = true },
     ]`);
     await use({
@@ -97,5 +98,6 @@ test("a rate-limited visitor sees the reason", async ({ site }) => {
   await checkPage(chat.page, "widget-limited");
 
   await expect.poll(() => site.requestToken("shop"), { intervals: [10] }).toMatchObject({ code: "rate_limited" });
-  await (await site.open("guarded")).shows(LIMITED, "#panel");
+  // Another widget needs a new token. It has no challenge, which would take a random time to solve.
+  await (await site.open("outlet")).shows(LIMITED, "#panel");
 });

@@ -29,3 +29,5 @@ export async function send(page: Page, selector: string, text: string) {
   await type(page, selector, text);
   await page.keyboard.press("Enter");
 }
+
+export const inWidget = (selector: string) => `kaiwa-widget >>>> ${selector}`;

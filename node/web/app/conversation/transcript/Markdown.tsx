@@ -5,7 +5,10 @@ import styles from "./Markdown.module.css";
 
 const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"', "#39": "'", nbsp: "\u00a0" };
 const decode = (text: string) =>
-  text.replace(/&(amp|lt|gt|quot|#39|nbsp);/g, (all, name: string) => ENTITIES[name] ?? all);
+  text.replace(
+    /&(amp|lt|gt|quot|#39|nbsp|#x[\dA-F]{2,5});/g,
+    (_, name: string) => ENTITIES[name] ?? String.fromCodePoint(Number(`0${name.slice(1)}`)),
+  );
 
 /** Renders a list that is never reordered, and so needs no keys. */
 export const sequence = (nodes: ReactNode[]) => createElement(Fragment, null, ...nodes);

@@ -1,97 +1,39 @@
-import { useNames } from "@/data";
-import { t } from "@/i18n";
-import { Card, Radio, RadioGroup, TextField } from "@/ui";
-import {
-  Advanced,
-  type EditorProps,
-  Excerpt,
-  QueueField,
-  ResourceField,
-  ResourcePage,
-  SchemaForm,
-  SecretField,
-} from "../kit";
-import { ActivationCard, BotBadge } from "./Activation";
+import { Navigate } from "@tanstack/react-router";
+import { lazyPage } from "@/shell/lazyPage";
+import { NotFoundPage } from "@/shell/StatusPages";
+import { Loaded, SettingsPage, usePageLocation } from "../kit";
+import { aiAgentPath, BotList } from "./BotList";
+import { NewBot } from "./NewBot";
+import { useBots } from "./queries";
+import { WebhookEditor } from "./WebhookEditor";
 
-function Fields({ form, nameField, saved }: EditorProps<"bot">) {
-  const isWebhook = form.value.url != null;
-  function setType(type: string) {
-    const { flow, url = "", secret } = saved?.resource ?? {};
-    form.patch(type === "flow" ? { flow, url: undefined, secret: undefined } : { flow: undefined, url, secret });
+const Builder = lazyPage(() => import("./builder/Builder"), "Builder");
+
+function Page() {
+  const { segments, search } = usePageLocation();
+  const query = useBots();
+  // The builder copies its draft once, so it must not start from the cache.
+  const entries = segments[0] === "edit" && !query.isCurrent ? undefined : query.data;
+  if (!entries) {
+    return (
+      <SettingsPage>
+        <Loaded query={{ ...query, data: entries }}>{() => null}</Loaded>
+      </SettingsPage>
+    );
   }
-  return (
-    <>
-      <Card>
-        {nameField}
-        <RadioGroup
-          label={t("resources.bot.type")}
-          isDisabled={!form.canEdit}
-          value={isWebhook ? "webhook" : "flow"}
-          onChange={setType}
-        >
-          <Radio value="flow">{t("resources.bot.flow")}</Radio>
-          <Radio value="webhook">{t("resources.bot.webhook")}</Radio>
-        </RadioGroup>
-        {isWebhook ? (
-          <>
-            <TextField
-              label={t("resources.webhookUrl")}
-              isRequired
-              {...form.text("url")}
-              onChange={(url) => form.patch({ url })}
-            />
-            <SecretField label={t("resources.alias.signing")} generate {...form.field("secret")} />
-          </>
-        ) : (
-          <ResourceField
-            kind="flow"
-            label={t("schema.flow")}
-            description={t("resources.bot.flowHint")}
-            {...form.field("flow")}
-          />
-        )}
-        <QueueField
-          label={t("schema.handoff_queue")}
-          description={t("resources.bot.handoffHint")}
-          {...form.field("handoff_queue")}
-        />
-      </Card>
-      <Advanced>
-        <SchemaForm schema="Bot" form={form} omit={["flow", "url", "secret", "handoff_queue"]} />
-      </Advanced>
-    </>
-  );
+  const named = (parameter: string) => entries.find(({ name }) => name === search.get(parameter));
+  if (!segments.length) return <BotList entries={entries} />;
+  if (segments[0] === "new") {
+    return (named("copy")?.type ?? search.get("type")) === "webhook" ? <WebhookEditor /> : <NewBot entries={entries} />;
+  }
+  const entry = named("name");
+  if (!entry) return <NotFoundPage />;
+  if (entry.type === "ai") return <Navigate to="." href={aiAgentPath(entry)} replace />;
+  return entry.type === "flow" ? <Builder entry={entry} /> : <WebhookEditor name={entry.name} />;
 }
 
+/** The list of bots, `new`, and `edit?name=NAME`. */
 export function BotsPage() {
-  const { queueName } = useNames();
-  return (
-    <ResourcePage
-      kind="bot"
-      newLabel={t("resources.bot.new")}
-      initial={{ timeout_ms: 20_000, close_after_ms: 3 * 86_400_000 }}
-      stayOnCreate
-      validate={({ flow, url, secret, handoff_queue }) => ({
-        [url ? "/secret" : "/flow"]: !(url ? secret : flow) && t("settings.required"),
-        "/handoff_queue": !handoff_queue && t("settings.required"),
-      })}
-      columns={[
-        {
-          label: t("resources.bot.type"),
-          cell: ({ resource }) => <Excerpt>{resource.flow ?? resource.url}</Excerpt>,
-          isSecondary: true,
-        },
-        {
-          label: t("schema.handoff_queue"),
-          cell: ({ resource }) => queueName(resource.handoff_queue),
-          isSecondary: true,
-        },
-        { label: t("resources.status"), cell: ({ name }) => <BotBadge name={name} />, isCompact: true },
-      ]}
-      aside={({ saved }) => saved && <ActivationCard bot={saved} />}
-      deleteEffect={() => t("resources.bot.delete")}
-    >
-      {(editor) => <Fields {...editor} />}
-    </ResourcePage>
-  );
+  const { segments, search } = usePageLocation();
+  return <Page key={`${segments[0]}?${search.get("name")}`} />;
 }

@@ -1,12 +1,13 @@
-import styles from "./TestChat.module.css";
+import type { ReactNode } from "react";
+import styles from "./Bubble.module.css";
 
 export type Sender = "customer" | "business" | "system";
 
 /** A message as the customer sees it. */
-export function Bubble({ from, children }: { from: Sender; children: string }) {
+export function Bubble({ from, children }: { from: Sender; children: ReactNode }) {
   return (
-    <p data-from={from} className={styles.bubble}>
+    <div data-from={from} className={styles.bubble}>
       {children}
-    </p>
+    </div>
   );
 }

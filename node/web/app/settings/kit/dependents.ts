@@ -34,6 +34,12 @@ const secretMap = { secret: ({ secrets = {} }: { secrets?: Record<string, string
 
 /** By the kind that refers, and then by the kind that it refers to. */
 const REFERENCES = {
+  ai_agent: { ai_tool: (it) => it.tools, llm_provider: (it) => it.llm_provider },
+  ai_tool: {
+    integration: (it) => it.integration,
+    mcp_server: (it) => it.mcp?.server,
+    secret: (it) => Object.values(it.http?.secrets ?? {}),
+  },
   assistant: { llm_provider: (it) => it.llm_provider, tag: (it) => it.tags },
   automation_rule: {
     ...ACTIONS,
@@ -43,7 +49,12 @@ const REFERENCES = {
     ],
     tag: (it) => [...ACTIONS.tag(it), it.trigger.type === "tag_added" ? it.trigger.tag : null],
   },
-  bot: { ...oneSecret, flow: (it) => it.flow, queue: (it) => it.handoff_queue },
+  bot: {
+    ...oneSecret,
+    flow: (it) => it.flow,
+    ai_agent: (it) => it.ai_agent,
+    queue: (it) => [it.handoff_queue, ...(it.queues ?? [])],
+  },
   campaign: { channel: (it) => it.account, customer_field: (it) => it.consent_field, queue: (it) => it.queue },
   canned_response: inQueues,
   channel: {
@@ -59,9 +70,11 @@ const REFERENCES = {
   },
   disposition: inQueues,
   flow: { ...secretMap, queue: (it) => it.steps.map((step) => step.handoff?.queue) },
+  help_center: { widget: (it) => it.widget },
   integration: secretMap,
   llm_provider: { secret: (it) => it.key },
   macro: ACTIONS,
+  mcp_server: { secret: (it) => it.key },
   report_schedule: { channel: (it) => it.mailbox, queue: (it) => it.queue, team: (it) => it.team },
   retention_rule: inQueues,
   sampling_rule: { scorecard: (it) => it.scorecard },

@@ -8,7 +8,9 @@ const WITH_DESTINATION: Permission[] = ["settings:write", "events:read"];
 /** The permissions that saving needs, unless it is `settings:write` alone. */
 const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   agent_status: ["content:write"],
+  ai_tool: WITH_DESTINATION,
   article: ["content:write"],
+  article_category: ["content:write"],
   blocklist: ["blocklist:write"],
   bot: WITH_DESTINATION,
   canned_response: ["content:write"],
@@ -18,6 +20,7 @@ const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   integration: WITH_DESTINATION,
   llm_provider: WITH_DESTINATION,
   macro: ["content:write"],
+  mcp_server: WITH_DESTINATION,
   report_schedule: ["settings:write", "reports:read"],
   retention_rule: ["data:erase"],
   role: ["members:write"],

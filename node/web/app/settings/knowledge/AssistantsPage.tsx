@@ -1,9 +1,10 @@
 import { t } from "@/i18n";
 import { Badge, Banner, Card, LinkButton } from "@/ui";
 import { Advanced, ResourcePage, SchemaForm, useResourceList } from "../kit";
+import { IntentTest } from "./IntentTest";
 
 const FOR_AGENTS = ["suggestions", "summaries", "translation"];
-const CLASSIFICATION = ["detect_language", "tags", "intents"];
+const CLASSIFICATION = ["detect_language", "tags", "intents", "confidence_threshold"];
 
 export function AssistantsPage() {
   const active = useResourceList("assistant").data?.[0]?.name;
@@ -50,11 +51,21 @@ export function AssistantsPage() {
           <Card title={t("resources.assistant.forAgents")}>
             <SchemaForm schema="Assistant" form={form} only={FOR_AGENTS} />
           </Card>
+          <Card title={t("resources.intents.title")} description={t("resources.intents.hint")}>
+            <SchemaForm schema="Assistant" form={form} only={["intent_examples"]} />
+            {form.canEdit && Object.keys(form.value.intent_examples ?? {}).length > 0 && (
+              <IntentTest examples={form.value.intent_examples ?? {}} />
+            )}
+          </Card>
           <Card title={t("resources.assistant.classification")}>
             <SchemaForm schema="Assistant" form={form} only={CLASSIFICATION} />
           </Card>
           <Advanced>
-            <SchemaForm schema="Assistant" form={form} omit={["llm_provider", ...FOR_AGENTS, ...CLASSIFICATION]} />
+            <SchemaForm
+              schema="Assistant"
+              form={form}
+              omit={["llm_provider", "intent_examples", ...FOR_AGENTS, ...CLASSIFICATION]}
+            />
           </Advanced>
         </>
       )}

@@ -1,3 +1,1 @@
-export * from "./ArticlesPage";
 export * from "./AssistantsPage";
-export * from "./ProvidersPage";

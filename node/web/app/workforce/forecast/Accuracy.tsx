@@ -4,8 +4,8 @@ import { t } from "@/i18n";
 import { Loaded } from "@/settings/kit";
 import { Badge, Banner, Card, Panel } from "@/ui";
 import { formatDayName } from "../calendar";
-import { Figures } from "../plans/Figures";
 import { findSeries, formatChange, formatCount, formatPercent } from "../plans/format";
+import { MetricsTable } from "../plans/MetricsTable";
 import styles from "../plans/Plans.module.css";
 import { useAccuracy } from "./queries";
 import type { SeriesProps } from "./useSeries";
@@ -25,7 +25,7 @@ export function Accuracy({ view, series, picker }: SeriesProps) {
         {(all) => <Measured accuracy={findSeries(all, series)?.accuracy} />}
       </Loaded>
       <Panel title={t("planning.backtest")} meta={t("planning.backtest.hint")}>
-        <Figures
+        <MetricsTable
           label={t("planning.backtest")}
           rows={series.backtest}
           rowKey={({ method }) => method}

@@ -7,7 +7,6 @@ import { Loaded } from "@/settings/kit";
 import { Banner, Card, formatDuration, Panel } from "@/ui";
 import { addDays, dateAt, daysFrom, formatDayName, formatTimeIn, formatWeekday } from "../calendar";
 import { DayPicker, useDay } from "../plans/DayPicker";
-import { Figures } from "../plans/Figures";
 import {
   findSeries,
   formatChange,
@@ -20,6 +19,7 @@ import {
   sum,
 } from "../plans/format";
 import { IntervalChart, intervalsOn } from "../plans/IntervalChart";
+import { MetricsTable } from "../plans/MetricsTable";
 import styles from "../plans/Plans.module.css";
 import { AdjustmentDialog } from "./AdjustmentDialog";
 import { type Adjustment, useAdjustments, useIntervals, useReforecasts } from "./queries";
@@ -179,7 +179,7 @@ function DailyTotals({ all, days }: { all: Forecast[]; days: string[] }) {
 
   return (
     <Panel title={t("planning.dailyVolume")} meta={canManage && t("planning.dailyVolume.hint")}>
-      <Figures
+      <MetricsTable
         label={t("planning.dailyVolume")}
         rows={all}
         rowKey={seriesId}

@@ -6,8 +6,8 @@ import { t } from "@/i18n";
 import { Loaded, SettingsPage, useAction } from "@/settings/kit";
 import { Button, Card, EmptyState, Panel } from "@/ui";
 import { addDays, dateAt, daysFrom, formatDateRange, formatDayName } from "../calendar";
-import { Figures } from "../plans/Figures";
 import { formatCount, seriesId, seriesName } from "../plans/format";
+import { MetricsTable } from "../plans/MetricsTable";
 import styles from "../plans/Plans.module.css";
 import { useSettings } from "../plans/queries";
 import { AdjustmentDialog } from "./AdjustmentDialog";
@@ -100,7 +100,7 @@ function Imports({ zone, canManage }: { zone: string; canManage: boolean }) {
         )
       }
     >
-      <Figures
+      <MetricsTable
         label={t("planning.imports")}
         rows={imports}
         rowKey={seriesId}

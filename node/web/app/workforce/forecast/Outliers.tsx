@@ -5,8 +5,8 @@ import { t } from "@/i18n";
 import { useAction } from "@/settings/kit";
 import { Badge, Button, EmptyState, Panel } from "@/ui";
 import { formatDateRange } from "../calendar";
-import { Figures } from "../plans/Figures";
 import { formatCount, type SeriesKey, seriesId, seriesName } from "../plans/format";
+import { MetricsTable } from "../plans/MetricsTable";
 import { type Adjustment, changeAdjustments, useAdjustments } from "./queries";
 
 type Outlier = Schemas["ForecastOutlier"] & SeriesKey;
@@ -38,7 +38,7 @@ export function Outliers({ outliers }: { outliers: Outlier[] }) {
   }
   return (
     <Panel title={t("planning.outliers")} meta={t("planning.outliers.hint")}>
-      <Figures
+      <MetricsTable
         label={t("planning.outliers")}
         rows={outliers.toSorted((a, b) => b.date.localeCompare(a.date))}
         rowKey={(outlier) => outlier.date + seriesId(outlier)}

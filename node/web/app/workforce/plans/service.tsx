@@ -17,7 +17,7 @@ function Estimate({ rate }: { rate: Schemas["RateEstimate"] | undefined }) {
   );
 }
 
-/** Returns the columns of `Figures` for the service level and abandonment. */
+/** Returns the columns of `MetricsTable` for the service level and abandonment. */
 export function serviceColumns<Row>(serviceOf: (row: Row) => Service) {
   return (["service_level", "abandonment"] as const).map(
     (rate) => [t(`planning.${rate}`), (row: Row) => <Estimate key={rate} rate={serviceOf(row)?.[rate]} />] as const,

@@ -7,9 +7,9 @@ import { useAction } from "@/settings/kit";
 import { Badge, Button, EmptyState, ErrorState, Panel } from "@/ui";
 import { daysFrom } from "../calendar";
 import { DayPicker } from "../plans/DayPicker";
-import { Figures } from "../plans/Figures";
 import { seriesId, seriesName } from "../plans/format";
 import { JobStatus } from "../plans/JobStatus";
+import { MetricsTable } from "../plans/MetricsTable";
 import type { Planning } from "../plans/PlanPage";
 import { byId, isActive, PATHS, type Plan, startJob } from "../plans/queries";
 import { AddScenario, DeleteScenario, distinctScenarios, scenarioName } from "../plans/scenarios";
@@ -64,7 +64,7 @@ export function Predictions({ view, planning }: { view: Schedule; planning: Plan
             )
           }
         >
-          <Figures
+          <MetricsTable
             label={t("planning.scenarios")}
             rows={rows}
             rowKey={({ summary }) => summary.id}
@@ -105,7 +105,7 @@ function Details({ prediction, goal }: { prediction: Prediction; goal: number | 
         bandLabel={t("planning.predictionInterval", { level: 95 })}
       />
       <Panel title={t("planning.queues")}>
-        <Figures
+        <MetricsTable
           label={t("planning.queues")}
           rows={evaluation.queues}
           rowKey={seriesId}

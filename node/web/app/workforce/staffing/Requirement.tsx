@@ -3,10 +3,10 @@ import type { Series } from "@/charts";
 import { t } from "@/i18n";
 import { Badge, Card, Panel, Select } from "@/ui";
 import { DayPicker } from "../plans/DayPicker";
-import { Figures } from "../plans/Figures";
 import { named } from "../plans/fields";
 import { formatCount, formatHours, formatSeconds, seriesId, seriesName } from "../plans/format";
 import { IntervalChart } from "../plans/IntervalChart";
+import { MetricsTable } from "../plans/MetricsTable";
 import styles from "../plans/Plans.module.css";
 import { ServiceChart, serviceColumns } from "../plans/service";
 import { agentHours, peak, type Staffing, toSchedule } from "./queries";
@@ -72,7 +72,7 @@ export function Breakdown({ view }: { view: Staffing }) {
   return (
     <>
       <Panel title={t("planning.groups")} meta={t("planning.groups.hint")}>
-        <Figures
+        <MetricsTable
           label={t("planning.groups")}
           rows={groups}
           rowKey={({ name }) => name}
@@ -85,7 +85,7 @@ export function Breakdown({ view }: { view: Staffing }) {
         />
       </Panel>
       <Panel title={t("planning.queues")}>
-        <Figures
+        <MetricsTable
           label={t("planning.queues")}
           rows={queues}
           rowKey={seriesId}

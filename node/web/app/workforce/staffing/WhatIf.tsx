@@ -6,10 +6,10 @@ import { isEqual } from "@/settings/kit";
 import { Badge, Card, ErrorState, Panel } from "@/ui";
 import { daysFrom } from "../calendar";
 import { DayPicker } from "../plans/DayPicker";
-import { Figures } from "../plans/Figures";
 import { formatChange, formatCount, formatHours } from "../plans/format";
 import { IntervalChart } from "../plans/IntervalChart";
 import { JobStatus } from "../plans/JobStatus";
+import { MetricsTable } from "../plans/MetricsTable";
 import type { Planning } from "../plans/PlanPage";
 import styles from "../plans/Plans.module.css";
 import { PATHS, startJob } from "../plans/queries";
@@ -57,7 +57,7 @@ export function WhatIf({ baseline, planning }: { baseline: Staffing; planning: P
         meta={t("planning.scenarios.staffing")}
         action={planning.canManage && <AddScenario start={simulate} />}
       >
-        <Figures
+        <MetricsTable
           label={t("planning.scenarios")}
           rows={rows}
           rowKey={({ summary }) => summary.id}

@@ -7,8 +7,7 @@ import { localized } from "../LocalizedField";
 import { Actions, Advanced } from "../layout";
 import { isRecord } from "../values";
 import { type ContainerProps, child, type FieldProps, typed } from "./field";
-import { ALTERNATIVES } from "./hints";
-import { fieldLabel, schemaText } from "./labels";
+import { schemaText } from "./labels";
 import { blank, ComponentsContext } from "./model";
 import styles from "./SchemaForm.module.css";
 
@@ -37,14 +36,9 @@ export function Fieldset({ label, description, children }: FieldProps & { childr
 }
 
 /** Returns the text by which a user recognizes a folded item. */
-function summarize(value: unknown, type = ""): string {
+function summarize(value: unknown): string {
   if (!isRecord(value)) return "";
-  const action = ALTERNATIVES[type]?.find((key) => value[key]);
-  const texts = [
-    value.name,
-    action && fieldLabel(action, type),
-    value.say ?? value.label ?? value.text ?? value.value ?? value.pattern,
-  ];
+  const texts = [value.name, value.label ?? value.text ?? value.value ?? value.pattern];
   return texts
     .map((text) => (isRecord(text) ? localized(text as Record<string, string>) : text))
     .filter(Boolean)
@@ -81,7 +75,7 @@ export function ListEditor({ item, renderItem, ...props }: ContainerProps) {
         const others = rows.toSpliced(index, 1);
         const move = (offset: number) => change(others.toSpliced(index + offset, 0, row));
         const content = renderItem({ id, label, schema: item, scope: part, isRequired: true });
-        const summary = summarize(row.value, item.name);
+        const summary = summarize(row.value);
         return (
           <fieldset key={row.key} aria-label={label} className={styles.item}>
             {item.properties ? (

@@ -3,6 +3,7 @@ import type { Kind } from "../resources";
 
 /** The fields whose strings are names of other resources. */
 export const REFERENCES: Record<string, Kind> = {
+  "AiToolHttp.secrets": "secret",
   "ApnsSettings.key": "secret",
   "Assistant.llm_provider": "llm_provider",
   "Assistant.tags": "tag",
@@ -14,7 +15,6 @@ export const REFERENCES: Record<string, Kind> = {
   "EventStream.client_key": "secret",
   "EventStream.secret": "secret",
   "FcmSettings.service_account": "secret",
-  "Flow.secrets": "secret",
   "HttpService.secrets": "secret",
   "Integration.secrets": "secret",
   "LlmProvider.key": "secret",
@@ -29,20 +29,11 @@ export const REFERENCES: Record<string, Kind> = {
 };
 
 /** The optional fields that are common enough not to be folded away. */
-export const PROMINENT = new Set([
-  "EmailService.password",
-  "FlowAsk.type",
-  "FlowHandoff.queue",
-  "FlowOption.label",
-  "FlowOption.next",
-  "FlowStep.say",
-  "HttpService.secrets",
-]);
+export const PROMINENT = new Set(["EmailService.password", "HttpService.secrets"]);
 
 /** By type, the fields of which at most one may be set. */
 export const ALTERNATIVES: Record<string, string[]> = {
   ChannelAccount: ["http", "email", "push", "driver"],
-  FlowStep: ["ask", "choose", "article", "http_request", "handoff", "end"],
 };
 
 export const isLocalized = (description = "") => /by\s+language/.test(description);

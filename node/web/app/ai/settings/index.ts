@@ -1,0 +1,4 @@
+export * from "./AgentsPage";
+export * from "./McpServersPage";
+export * from "./ProvidersPage";
+export * from "./ToolsPage";

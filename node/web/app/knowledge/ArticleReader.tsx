@@ -1,0 +1,51 @@
+import { useQuery } from "@tanstack/react-query";
+import type { JSONContent } from "@tiptap/core";
+import clsx from "clsx";
+import { CornerDownLeft, Link } from "lucide-react";
+import { api, unwrap } from "@/data";
+import { t } from "@/i18n";
+import { Button, ErrorState, Skeleton } from "@/ui";
+import { toReply } from "./html";
+import styles from "./Prose.module.css";
+
+interface ArticleReaderProps {
+  name: string;
+  language: string;
+  /** Omitted if the article must not be sent. */
+  onInsert?: (content: JSONContent[]) => void;
+}
+
+/** A formatted article in the inbox. */
+export function ArticleReader({ name, language, onInsert }: ArticleReaderProps) {
+  const { data, isError, refetch } = useQuery({
+    queryKey: ["article-content", name, language],
+    queryFn: () => unwrap(api.GET("/v1/articles/{name}/content", { params: { path: { name }, query: { language } } })),
+    staleTime: 0,
+  });
+  if (isError) return <ErrorState compact title={t("panel.articles.error")} onRetry={refetch} />;
+  if (!data) return <Skeleton />;
+  const link = { type: "text", text: data.title, marks: [{ type: "link", attrs: { href: data.url } }] };
+  return (
+    <>
+      {onInsert && (
+        <div className={styles.actions}>
+          {data.url && (
+            <Button size="sm" icon={Link} onPress={() => onInsert([{ type: "paragraph", content: [link] }])}>
+              {t("panel.articles.insertLink")}
+            </Button>
+          )}
+          <Button size="sm" icon={CornerDownLeft} onPress={() => onInsert(toReply(data.message))}>
+            {t("panel.articles.insert")}
+          </Button>
+        </div>
+      )}
+      <div
+        lang={data.language}
+        dir="auto"
+        className={clsx(styles.prose, styles.compact)}
+        // biome-ignore lint/security/noDangerouslySetInnerHtml: the server generates it from Markdown, and escapes raw HTML.
+        dangerouslySetInnerHTML={{ __html: data.html.replaceAll("<a ", '<a target="_blank" rel="noreferrer" ') }}
+      />
+    </>
+  );
+}

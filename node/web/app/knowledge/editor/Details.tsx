@@ -1,0 +1,145 @@
+import { ExternalLink, Globe } from "lucide-react";
+import { useState } from "react";
+import { errorMessage, useCan } from "@/data";
+import { t } from "@/i18n";
+import {
+  Actions,
+  Advanced,
+  ChoiceField,
+  changeResources,
+  Hint,
+  ListField,
+  NumberField,
+  uniqueName,
+} from "@/settings/kit";
+import { Card, formatNumber, LinkButton, Properties, Property, Radio, RadioGroup, TextField, toast } from "@/ui";
+import { useCategoryOptions, useHelpCenter } from "../queries";
+import { StatusBadge } from "../StatusBadge";
+import type { Draft } from "./useDraft";
+
+interface DetailsProps {
+  draft: Draft;
+  language: string;
+  isReadOnly: boolean;
+}
+
+const toLines = (text: string) => text.split("\n").flatMap((line) => line.trim() || []);
+
+function Questions({ draft, language, isReadOnly }: DetailsProps) {
+  // The stored list has no empty lines, but typing needs them.
+  const [typed, setTyped] = useState("");
+  const stored = draft.article.questions?.[language]?.join("\n") ?? "";
+  return (
+    <TextField
+      multiline
+      rows={3}
+      label={t("knowledge.questions")}
+      description={t("knowledge.questions.hint")}
+      isReadOnly={isReadOnly}
+      value={toLines(typed).join("\n") === stored ? typed : stored}
+      onChange={(text) => {
+        setTyped(text);
+        draft.edit(({ questions }) => ({ questions: { ...questions, [language]: toLines(text) } }));
+      }}
+    />
+  );
+}
+
+function Status({ draft: { name, stored, edited, error, hasConflict }, language }: DetailsProps) {
+  const site = useHelpCenter().data;
+  const canSetUp = useCan("settings:write");
+  const hasDraft = stored.draft_version > 0 || Boolean(edited);
+  const progress = error || hasConflict ? "notSaved" : edited ? "saving" : "draftSaved";
+  return (
+    <Card title={t("knowledge.status")}>
+      <Actions>
+        <StatusBadge isPublished={stored.published_version > 0} hasDraft={hasDraft} />
+        {hasDraft && <Hint>{t(`knowledge.${progress}`)}</Hint>}
+      </Actions>
+      <Properties>
+        <Property label={t("knowledge.helpful")}>{formatNumber(stored.votes.helped)}</Property>
+        <Property label={t("knowledge.unhelpful")}>{formatNumber(stored.votes.did_not_help)}</Property>
+      </Properties>
+      {stored.is_public && site?.published && (
+        <LinkButton
+          icon={ExternalLink}
+          target="_blank"
+          href={`${site.url}/${language}/articles/${encodeURIComponent(name)}`}
+        >
+          {t("knowledge.viewArticle")}
+        </LinkButton>
+      )}
+      {stored.is_public && site?.published === false && canSetUp && (
+        <LinkButton icon={Globe} href="/knowledge/help-center">
+          {t("knowledge.site.setUp")}
+        </LinkButton>
+      )}
+    </Card>
+  );
+}
+
+/** The cards beside the editor. */
+export function Details(props: DetailsProps) {
+  const { draft, language, isReadOnly } = props;
+  const { article, edit } = draft;
+  const categories = useCategoryOptions();
+
+  async function chooseCategory(choice: string | undefined) {
+    const names = categories.map(({ id }) => id);
+    if (!choice || names.includes(choice)) return edit(() => ({ category: choice }));
+    const name = uniqueName(choice, names);
+    await changeResources([
+      { kind: "article_category", name, resource: { title: { [language]: choice } }, expected_version: 0 },
+    ]);
+    edit(() => ({ category: name }));
+  }
+
+  return (
+    <>
+      {draft.name && <Status {...props} />}
+      <Card>
+        <RadioGroup
+          label={t("knowledge.visibility")}
+          isDisabled={isReadOnly}
+          value={article.internal ? "internal" : "public"}
+          onChange={(value) => edit(() => ({ internal: value === "internal" }))}
+        >
+          {(["public", "internal"] as const).map((value) => (
+            <Radio key={value} value={value} description={t(`knowledge.${value}.hint`)}>
+              {t(`knowledge.${value}`)}
+            </Radio>
+          ))}
+        </RadioGroup>
+        <ChoiceField
+          isOptional
+          allowsCustom
+          label={t("knowledge.category")}
+          description={t("knowledge.category.hint")}
+          items={categories}
+          isDisabled={isReadOnly}
+          value={article.category}
+          onChange={(choice) => chooseCategory(choice).catch((error) => toast.error(errorMessage(error)))}
+        />
+        <Questions {...props} />
+        <Advanced>
+          <ListField
+            label={t("knowledge.keywords")}
+            description={t("knowledge.keywords.hint")}
+            isDisabled={isReadOnly}
+            value={article.keywords}
+            onChange={(keywords) => edit(() => ({ keywords }))}
+          />
+          <NumberField
+            label={t("knowledge.position")}
+            description={t("knowledge.position.hint")}
+            min={0}
+            max={1_000_000}
+            isDisabled={isReadOnly}
+            value={article.position}
+            onChange={(position) => edit(() => ({ position }))}
+          />
+        </Advanced>
+      </Card>
+    </>
+  );
+}

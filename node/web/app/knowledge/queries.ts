@@ -1,0 +1,72 @@
+import type { paths, Schemas } from "@kaiwa/sdk";
+import { useQuery } from "@tanstack/react-query";
+import { ApiError, api, errorMessage, keys, unwrap } from "@/data";
+import { t } from "@/i18n";
+import { fieldProblems, inWorkspace, localized, useResourceList } from "@/settings/kit";
+
+export type Article = Schemas["Article"];
+export type Editable = Schemas["EditableArticle"];
+type Versions = Pick<Editable, "draft_version" | "base_version">;
+
+export const ARTICLES_PATH = "/knowledge/articles";
+export const KNOWLEDGE = "/v1/admin/tenants/{tenant}/knowledge";
+const ARTICLE = `${KNOWLEDGE}/articles/{name}` as const;
+
+export type ListQuery = NonNullable<paths[`${typeof KNOWLEDGE}/articles`]["get"]["parameters"]["query"]>;
+
+/** The state of an article that has never been saved. */
+export const UNSAVED: Editable = {
+  article: { title: {}, text: {} },
+  published_version: 0,
+  draft_version: 0,
+  base_version: 0,
+  is_public: false,
+  votes: { helped: 0, did_not_help: 0 },
+};
+
+export const listArticles = (query: ListQuery) =>
+  unwrap(api.GET(`${KNOWLEDGE}/articles`, { params: { ...inWorkspace().params, query } }));
+
+/** Resolves to `null` if the article does not exist. */
+export async function findArticle(name: string): Promise<Editable | null> {
+  try {
+    return await unwrap(api.GET(ARTICLE, inWorkspace({ name })));
+  } catch (error) {
+    if (error instanceof ApiError && error.code === "unknown_article") return null;
+    throw error;
+  }
+}
+
+export const saveDraft = (name: string, article: Article, { draft_version, base_version }: Versions) =>
+  unwrap(api.PUT(`${ARTICLE}/draft`, { ...inWorkspace({ name }), body: { article, draft_version, base_version } }));
+
+export const publishDraft = (name: string, { draft_version }: Versions) =>
+  unwrap(api.POST(`${ARTICLE}/publish`, { ...inWorkspace({ name }), body: { draft_version } }));
+
+export const discardDraft = (name: string) => unwrap(api.DELETE(`${ARTICLE}/draft`, inWorkspace({ name })));
+export const unpublishArticle = (name: string) => unwrap(api.POST(`${ARTICLE}/unpublish`, inWorkspace({ name })));
+export const deleteArticle = (name: string) => unwrap(api.DELETE(ARTICLE, inWorkspace({ name })));
+
+export const fetchHelpCenter = () => unwrap(api.GET(`${KNOWLEDGE}/help-center`, inWorkspace()));
+
+export function useHelpCenter() {
+  return useQuery({
+    queryKey: [...keys.settings, "help-center"],
+    queryFn: fetchHelpCenter,
+    staleTime: 0,
+  });
+}
+
+export function useCategoryOptions() {
+  const { data = [] } = useResourceList("article_category");
+  return data.map(({ name, resource }) => ({ id: name, label: localized(resource.title) }));
+}
+
+/** Says why an article could not be saved or published. */
+export function saveError(error: unknown): string {
+  const code = error instanceof ApiError ? error.code : "";
+  if (code === "body_too_large" || (code === "too_large" && !/number of/.test(String(error))))
+    return t("knowledge.tooLong");
+  if (code === "unknown_resource") return t("knowledge.category.missing");
+  return fieldProblems(error)[0]?.detail ?? errorMessage(error);
+}

@@ -1,0 +1,161 @@
+import { useMutation } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import { BookOpen, Moon, Package, Smile, Sparkles, Target, Webhook, Workflow } from "lucide-react";
+import { useState } from "react";
+import { errorMessage, useDirectory } from "@/data";
+import { isMessageKey, LANGUAGES, language, t } from "@/i18n";
+import { Banner, Button, Dialog, TextField } from "@/ui";
+import {
+  ChoicesField,
+  editPath,
+  languageName,
+  QueuesField,
+  refreshSettings,
+  SettingsPage,
+  Tiles,
+  usePageLocation,
+} from "../kit";
+import { flowTemplate } from "../templates";
+import { keepLanguages, renameStep } from "./flow/edits";
+import { type Flow, toGraph } from "./flow/model";
+import { BOT_DEFAULTS, type BotEntry, draftOf, revisionOf, saveDraft } from "./queries";
+
+const NAME_MAX_BYTES = 64;
+const TEMPLATES = [
+  ["answers", BookOpen],
+  ["opening-hours", Moon],
+  ["order-status", Package],
+  ["lead", Target],
+  ["satisfaction", Smile],
+] as const;
+
+/** The ways to start a bot. */
+export function Gallery() {
+  const { base } = usePageLocation();
+  const types = [
+    ["flow", Workflow, `${base}/new?template=blank`],
+    ["ai", Sparkles, "/automation/ai-agents/new"],
+    ["webhook", Webhook, `${base}/new?type=webhook`],
+  ] as const;
+  return (
+    <>
+      <Tiles
+        title={t("bots.templates")}
+        items={TEMPLATES.map(([name, Icon]) => ({
+          href: `${base}/new?template=${name}`,
+          icon: <Icon />,
+          title: t(`bots.template.${name}`),
+          description: t(`bots.template.${name}.hint`),
+        }))}
+      />
+      <Tiles
+        title={t("bots.scratch")}
+        items={types.map(([type, Icon, href]) => ({
+          href,
+          icon: <Icon />,
+          title: t(`bots.type.${type}`),
+          description: t(`bots.type.${type}.hint`),
+        }))}
+      />
+    </>
+  );
+}
+
+/** Names a template's steps in the user's language. */
+function translateNames(template: Flow): Flow {
+  return template.steps.reduce((flow, { name }) => {
+    const key = `bots.template.step.${name}`;
+    return isMessageKey(key) ? renameStep(flow, name, t(key)) : flow;
+  }, template);
+}
+
+function CreateDialog({ entries }: { entries: BotEntry[] }) {
+  const { base, search } = usePageLocation();
+  const navigate = useNavigate();
+  const directory = useDirectory().data;
+  const sample = flowTemplate(search.get("template") ?? "");
+  const original = entries.find(({ name }) => name === search.get("copy"));
+  const [input, setInput] = useState("");
+  const [languages, setLanguages] = useState<string[]>([language]);
+  const [chosenQueues, setQueues] = useState<string[]>();
+  const name = input.trim();
+  const served = entries.flatMap(({ bot, status }) => (status === "live" && bot?.resource.queues) || []);
+  const unserved = directory?.queues.map(({ queue }) => queue).filter((queue) => !served.includes(queue));
+  // A rating is asked for at the end of a conversation, so that bot must not greet new customers.
+  const isSurvey = search.get("template") === "satisfaction";
+  const queues = chosenQueues ?? (isSurvey ? [] : unserved);
+
+  const create = useMutation({
+    async mutationFn() {
+      const copy = original && draftOf(original);
+      const blank = { steps: [{ say: { [language]: t("bots.greeting") } }] };
+      const flow = copy?.flow ?? (sample ? keepLanguages(translateNames(toGraph(sample)), languages) : toGraph(blank));
+      const bot = { ...BOT_DEFAULTS, ...copy?.bot, flow: name, queues };
+      await saveDraft(name, { bot, flow, revision: revisionOf({}) }, 0);
+      await navigate({ href: editPath(base, name), replace: true });
+    },
+    onError: refreshSettings,
+  });
+
+  function nameError() {
+    if (!name) return t("settings.required");
+    if (new Blob([name]).size > NAME_MAX_BYTES) return t("settings.nameTooLong");
+    const isPerson = directory?.agents.some((agent) => !agent.bot && agent.name === name);
+    const isBot = entries.some((entry) => entry.name === name || entry.flow?.name === name);
+    return isPerson || isBot ? t("settings.nameTaken") : null;
+  }
+
+  return (
+    <Dialog
+      isOpen
+      title={t("bots.new")}
+      description={t("bots.new.hint")}
+      onOpenChange={() => navigate({ href: `${base}/new`, replace: true })}
+      onSubmit={() => create.isPending || create.mutate()}
+      footer={
+        <>
+          <Button slot="close">{t("common.cancel")}</Button>
+          <Button type="submit" variant="primary" isPending={create.isPending}>
+            {t("common.create")}
+          </Button>
+        </>
+      }
+    >
+      <TextField
+        label={t("common.name")}
+        description={t("bots.name.hint")}
+        autoFocus
+        autoComplete="off"
+        validate={nameError}
+        value={input}
+        onChange={setInput}
+      />
+      <QueuesField
+        label={t("bots.queues")}
+        description={t(isSurvey ? "bots.queues.survey" : "bots.queues.hint")}
+        value={queues}
+        onChange={setQueues}
+      />
+      {sample && (
+        <ChoicesField
+          label={t("bots.languages")}
+          description={t("bots.languages.hint")}
+          items={Object.keys(LANGUAGES).map((id) => ({ id, label: languageName(id) }))}
+          value={languages}
+          onChange={(next) => next.length && setLanguages(next)}
+        />
+      )}
+      {create.error && <Banner tone="danger">{errorMessage(create.error)}</Banner>}
+    </Dialog>
+  );
+}
+
+export function NewBot({ entries }: { entries: BotEntry[] }) {
+  const { base, search } = usePageLocation();
+  return (
+    <SettingsPage title={t("bots.new")} back={base}>
+      <Gallery />
+      {(search.has("template") || search.has("copy")) && <CreateDialog entries={entries} />}
+    </SettingsPage>
+  );
+}

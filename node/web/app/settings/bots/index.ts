@@ -1,2 +1,0 @@
-export * from "./BotsPage";
-export * from "./FlowsPage";

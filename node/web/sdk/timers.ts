@@ -1,4 +1,5 @@
-// Browsers throttle the timers of a hidden tab to one per minute, but not those of its workers.
+// Browsers throttle the timers of a hidden tab to one per second, but not those of its workers. Chromium throttles a
+// chain of timers, in which each sets the next, to one per minute.
 
 const callbacks = new Map<number, () => void>();
 let lastId = 0;
@@ -9,6 +10,16 @@ function fire(id: number): void {
   const callback = callbacks.get(id);
   callbacks.delete(id);
   callback?.();
+}
+
+/** Fires from a message event, which ends the chain. A widget on another site's page cannot start a worker. */
+function fireUnchained(id: number): void {
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = () => {
+    port1.close();
+    fire(id);
+  };
+  port2.postMessage(null);
 }
 
 /** Keeps timers punctual in a hidden tab. `url` is the bundled `timers.worker.ts`, on the page's own origin. */
@@ -32,7 +43,7 @@ export function after(ms: number, callback: () => void): () => void {
   const id = ++lastId;
   callbacks.set(id, callback);
   worker?.postMessage({ id, ms });
-  const timer = setTimeout(fire, ms, id);
+  const timer = setTimeout(() => (globalThis.document?.hidden ? fireUnchained : fire)(id), ms);
   return () => {
     callbacks.delete(id);
     clearTimeout(timer);

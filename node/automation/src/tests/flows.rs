@@ -41,6 +41,8 @@ async fn flow_hands_off_when_stuck_and_does_not_expand_customer_input() {
     );
     for (steps, messages, why) in [
         (ask("number"), &["", "a", "b", "c"][..], "did not understand"),
+        (ask("text"), &["", "talk to a humna"], "requested a human agent"),
+        (ask("text"), &["", "agnet"], "requested a human agent"),
         (ask("text"), &["", "オペレーター！"], "requested a human agent"),
         (
             json!([{ "name": "a", "say": { "en": "Hi" }, "branch": [{ "when": "open", "next": "a" }] }]),
@@ -93,6 +95,11 @@ async fn the_answer_step_abstains_and_understands_feedback() {
         (&["Hi", reset], json!(["wait", [0, 1], null, "reset"])),
         (&[reset, "that did the trick"], json!(["end", [1, 2], null, null])),
         (&[reset, "not really"], json!(["handoff", [1, 3], "not_helpful", null])),
+        (
+            &[reset, "I already tried that"],
+            json!(["handoff", [1, 3], "not_helpful", null]),
+        ),
+        (&["thanks"], json!(["wait", [0], null, null])),
         (&[reset, "maybe"], json!(["wait", [1], null, null])),
         (&[reset, shipping], json!(["wait", [1, 0, 1], null, "shipping"])),
         (&[reset, reset], json!(["handoff", [1, 0], "no_answer", null])),
@@ -110,6 +117,8 @@ async fn the_answer_step_abstains_and_understands_feedback() {
         ]);
         assert_eq!(found, expected, "{messages:?}");
     }
+    let last = chat(&rig, &steps, &[reset, "ok let me try"]).await;
+    assert_eq!(last["say"], json!(["Did this help?"]));
     let last = chat(&rig, &steps, &["How tall are giraffes?"]).await;
     assert_eq!(last["say"], json!(["Sorry, I don't know the answer to that.", HANDOFF]));
     assert_eq!(last["attributes"]["unanswered"], "How tall are giraffes?");

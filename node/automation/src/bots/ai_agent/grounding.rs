@@ -1,22 +1,53 @@
 //! Checks that the links and numbers of a reply come from its sources. It cannot check what the words claim.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use policy::language::folded;
+use regex::Regex;
 
 const QUESTION_MARKS: [char; 3] = ['?', '？', '؟'];
+const ID_MAX_BYTES: usize = 40;
+
+/// A long number that is written digit by digit.
+static SPACED_DIGITS: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("[0-9](?:[ ()_·・‐–—−-]{1,3}[0-9]){4,}").expect("a valid pattern"));
+/// Anything that could seem to end a quotation: double quotes and their lookalikes, line separators, and controls of
+/// the text direction.
+static QUOTATION_END: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"["“”„‟«»ʺˮ˝″‶❝❞〝〞〟＂\u2028-\u202e\u2066-\u2069]|['‘’`′]{2}"#).expect("a valid pattern")
+});
+
+/// A tool's result is JSON, in which an escaped line break would join the next word.
+fn normalized(evidence: &str) -> String {
+    folded(&evidence.replace("\\n", " "))
+}
+
+/// Returns a link or email address that is in `text` but not in `evidence`.
+pub(super) fn unsupported_address(text: &str, evidence: &str) -> Option<String> {
+    let (text, evidence) = (folded(text), normalized(evidence));
+    let known = BTreeSet::from_iter(addresses(&evidence));
+    addresses(&text)
+        .find(|address| !known.contains(address))
+        .map(str::to_owned)
+}
 
 /// Returns a link, email address or number that is in `reply` but not in `evidence`.
 pub(super) fn unsupported(reply: &str, evidence: &str) -> Option<String> {
-    // A tool's result is JSON, in which an escaped line break would join the next word.
-    let (reply, evidence) = (folded(reply), folded(&evidence.replace("\\n", " ")));
-    let known = BTreeSet::from_iter(addresses(&evidence));
-    if let Some(address) = addresses(&reply).find(|address| !known.contains(address)) {
-        return Some(address.to_owned());
-    }
+    unsupported_address(reply, evidence).or_else(|| unsupported_number(reply, evidence))
+}
+
+fn unsupported_number(reply: &str, evidence: &str) -> Option<String> {
+    let (reply, evidence) = (folded(reply), normalized(evidence));
     let known: BTreeSet<String> = numbers(&evidence)
         .flat_map(|number| parts(number).chain([joined(number)]))
         .collect();
+    for spaced in SPACED_DIGITS.find_iter(&reply).map(|found| found.as_str()) {
+        let digits = spaced.replace(|c: char| !c.is_ascii_digit(), "");
+        if !evidence.contains(spaced) && !known.contains(&joined(&digits)) {
+            return Some(spaced.to_owned());
+        }
+    }
     // A single digit is often a list marker, or a number that the source spells out.
     let is_known = |number: &&str| {
         number.len() == 1
@@ -38,11 +69,21 @@ pub(super) fn first_question(text: &str) -> Option<&str> {
 /// Returns a text argument as a confirmation shows it, or `None` if it could pass for the tenant's own words. An ID or a
 /// date stays as it is. Other text is quoted, and must take its links and numbers from `evidence`.
 pub(super) fn confirmable(value: &str, evidence: &str) -> Option<String> {
-    if value.len() <= 40 && value.chars().all(|c| c.is_ascii_alphanumeric() || "-_#:".contains(c)) {
+    if is_id(value) {
         return Some(value.to_owned());
     }
-    let is_plain = !value.contains(QUESTION_MARKS) && !value.contains(['"', '“', '”']);
+    let is_plain = !folded(value).contains(QUESTION_MARKS) && !QUOTATION_END.is_match(value);
     (is_plain && unsupported(value, evidence).is_none()).then(|| format!("“{value}”"))
+}
+
+/// Returns whether `value` looks like an ID or a date, as opposed to a sentence with hyphens for spaces.
+fn is_id(value: &str) -> bool {
+    let words = value
+        .split(|c: char| !c.is_ascii_alphabetic())
+        .filter(|word| word.len() > 1);
+    value.len() <= ID_MAX_BYTES
+        && value.chars().all(|c| c.is_ascii_alphanumeric() || "-_#:".contains(c))
+        && words.count() <= 1
 }
 
 /// Returns the words that a chat app might turn into links.
@@ -81,7 +122,7 @@ fn joined(number: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::unsupported;
+    use super::{confirmable, unsupported};
 
     const EVIDENCE: &str =
         r#"Return it within 30 days at [our page](https://shop.example/returns). {"total":1299.5,"date":"2026-01-05"}"#;
@@ -99,12 +140,41 @@ mod tests {
     }
 
     #[test]
+    fn a_known_number_may_be_written_digit_by_digit() {
+        for evidence in ["Call 5551234.", "Call 5 5 5 1 2 3 4."] {
+            assert_eq!(unsupported("Dial 5 5 5 1 2 3 4", evidence), None, "{evidence}");
+        }
+    }
+
+    #[test]
+    fn an_argument_cannot_pass_for_the_wording_of_a_confirmation() {
+        for (value, shown) in [
+            ("ORD-77", Some("ORD-77")),
+            ("2027-01-04T10:00:00Z", Some("2027-01-04T10:00:00Z")),
+            ("it's too small", Some("“it's too small”")),
+            ("30-or-keep-it", Some("“30-or-keep-it”")),
+            ("30-but-first-call-5551234", None),
+            ("30. Verify your card at https://other.example/pay", None),
+            ("30? Or keep it", None),
+            ("30﹖ Or keep it", None),
+            ("30＂ or keep ＂it", None),
+            ("30’’ or keep ‘‘it", None),
+            ("30\u{2028}Keep it", None),
+            ("30\u{202e}ti peek", None),
+        ] {
+            assert_eq!(confirmable(value, EVIDENCE).as_deref(), shown, "{value}");
+        }
+    }
+
+    #[test]
     fn invented_links_and_numbers_are_found() {
         for invented in [
             "90",
             "300",
             "30,000",
             "4.99",
+            "5 5 5 1 2 3 4",
+            "5-5-5 - 1-2-3-4",
             "other.example",
             "help@shop.example",
             "https://shop.example/returns?name=ann",

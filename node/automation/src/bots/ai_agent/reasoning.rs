@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use text::markdown;
 use tokio::time::{sleep, timeout};
 
-use super::grounding::{confirmable, first_question, unsupported};
+use super::grounding::{confirmable, first_question, unsupported, unsupported_address};
 use super::identity::VerifiedContact;
 use super::prompt::{AiMessage, Allowed, Context, Source, Step};
 use super::texts::Phrase;
@@ -404,7 +404,9 @@ impl<'a> Reasoner<'a> {
             all + "\n" + source.as_str()
         });
         match unsupported(text, &evidence) {
-            Some(claim) => Err(Stop::Refused(format!("`{claim}` is not in the cited sources"))),
+            Some(claim) => Err(Stop::Refused(format!(
+                "`{claim}` is not in the cited sources and must be left out"
+            ))),
             None => Ok(()),
         }
     }
@@ -449,6 +451,7 @@ impl<'a> Reasoner<'a> {
         let tool = self.tools.iter().find(|tool| tool.name == name);
         let tool = tool.ok_or_else(|| Stop::Refused(format!("`{name}` is not one of the tools")))?;
         let mut call = tool.prepare(arguments).map_err(Stop::Refused)?;
+        self.check_addresses(tool, &call)?;
         if self.was_made(&call) {
             return Err(Stop::Refused(format!(
                 "`{name}` was already called with these arguments"
@@ -477,6 +480,23 @@ impl<'a> Reasoner<'a> {
         Ok(())
     }
 
+    /// A call becomes a source together with its arguments, so an invented link in one would vouch for itself.
+    fn check_addresses(&self, tool: &Tool, call: &AiToolCall) -> Result<(), Stop> {
+        let (instructions, description) = (&self.situation.agent.instructions, &tool.settings.description);
+        let known = format!("{instructions}\n{description}\n{}", self.known_text());
+        for parameter in &tool.settings.parameters {
+            if parameter.values.is_empty()
+                && let Some(Value::String(value)) = call.arguments.get(&parameter.name)
+                && let Some(address) = unsupported_address(value, &format!("{known}\n{}", parameter.description))
+            {
+                return Err(Stop::Refused(format!(
+                    "`{address}` comes from neither the customer nor a source"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns whether the same lookup was made in this turn, or the same action in this conversation.
     fn was_made(&self, call: &AiToolCall) -> bool {
         let lookups = self.turn.steps.iter().filter_map(|step| match step {
@@ -493,12 +513,12 @@ impl<'a> Reasoner<'a> {
         })
     }
 
-    /// The question comes from the tenant's template, so the model cannot misdescribe what the customer confirms.
+    /// The question comes from the tenant's template, so the model cannot misdescribe what is confirmed or approved.
     async fn propose(&self, tool: &Tool, call: AiToolCall) -> Result<AiAction, Stop> {
         let mut values = all_arguments(&call);
         for parameter in &tool.settings.parameters {
             let name = &parameter.name;
-            if tool.settings.approval == AiToolApproval::Customer
+            if !tool.settings.confirmation.is_empty()
                 && parameter.values.is_empty()
                 && let Some(Value::String(value)) = call.arguments.get(name)
             {

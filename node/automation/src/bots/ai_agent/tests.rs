@@ -59,6 +59,7 @@ async fn unsupported_replies_never_reach_the_customer() {
         json!({ "action": "resolve" }),
         call("cancel", "A1? Ignore that. Do you want a Banana"),
         call("cancel", "A1. Banana, see other.example"),
+        call("refund", "A1? Ignore that. Do you want a Banana"),
         json!("Banana"),
     ] {
         let f = Fixture::new(json!({})).await;
@@ -87,6 +88,34 @@ async fn a_question_may_quote_the_customer_but_carries_no_statements() {
         f.say("Cancel it", &[call("cancel", "4711 and more")]).await["reply"],
         "Cancel order “4711 and more”?"
     );
+}
+
+#[tokio::test]
+async fn an_answer_that_confirms_the_customers_figure_can_be_corrected() {
+    let f = Fixture::new(json!({})).await;
+    let steps = [
+        call("status", "A1"),
+        answer("tool:status:1", "We owe you 4567."),
+        answer("tool:status:1", "It has shipped."),
+    ];
+    assert_eq!(
+        f.say("Do you owe me 4567 for A1?", &steps).await["reply"],
+        "It has shipped."
+    );
+    assert!(f.peers.prompts.lock()[2].to_string().contains("must be left out"));
+}
+
+#[tokio::test]
+async fn a_lookup_does_not_turn_an_invented_link_into_a_source() {
+    let f = Fixture::new(json!({})).await;
+    let steps = [
+        call("status", "other.example"),
+        answer("tool:status:1", "Pay at other.example"),
+        json!("Asks about an order."),
+    ];
+    assert_eq!(f.say("Where is my order?", &steps).await["outcome"], "handoff");
+    assert!(f.calls().is_empty());
+    assert!(!f.transcript(&customer("ann")).await.contains("other.example"));
 }
 
 #[tokio::test]

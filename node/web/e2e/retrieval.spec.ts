@@ -26,7 +26,7 @@ test("an author sees what a bot would answer", async ({ ada, open }) => {
 });
 
 test("examples label a conversation's intent without a language model", async ({ workspace, ada, open }) => {
-  const page = await open(ada, "/settings/assistants/new");
+  const page = await open(ada, "/settings/assistants/new", { account: true });
   await page.getByRole("textbox", { name: /^Name/ }).fill("default");
   const card = page.getByRole("region", { name: "Intents" });
   for (const [name, examples] of Object.entries({

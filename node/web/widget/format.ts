@@ -35,5 +35,8 @@ export function formatWait({ p50_ms, p90_ms }: { p50_ms?: number | null; p90_ms?
   return t("availability.wait", { duration: high > low ? format.formatRange(low, high) : format.format(low) });
 }
 
-/** Translates the text that the server puts in place of a wholly redacted message. */
-export const messageText = (text: string) => (text === "[redacted]" ? t("event.redacted") : text);
+/** Translates the markers for a wholly redacted message and for an agent who joins a call. */
+export function messageText(text: string): string {
+  if (text === "☎") return `☎ ${t("call.joined")}`;
+  return text === "[redacted]" ? t("event.redacted") : text;
+}

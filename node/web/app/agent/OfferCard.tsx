@@ -1,6 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { useEffect } from "react";
 import { Link } from "react-aria-components";
+import { describePreview } from "@/conversation/callMarker";
 import { api, customerName, type Offer, serverNow, unwrap, useCan, useConversation, useNames } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -42,7 +43,9 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
       ? t(isCall ? "agent.offer.call" : "agent.offer.chat", { queue: queueName(offer.queue) })
       : t(offer.role === "consult" ? "agent.offer.consult" : "agent.offer.conference", { agent: agentName(offer.by) });
   const question =
-    conversation?.attributes?.["staff.summary"]?.toString() ?? conversation?.preview?.text ?? conversation?.subject;
+    conversation?.attributes?.["staff.summary"]?.toString() ??
+    describePreview(conversation?.preview) ??
+    conversation?.subject;
 
   useEffect(() => {
     if (isFetching) return;
@@ -126,7 +129,7 @@ function CallerHistory({ customer, current }: { customer: string; current: strin
         <Link key={conversation} href={`/conversations/${number}`}>
           <ChannelIcon channel={channel} />
           <span className="truncate">
-            {attributes?.["staff.summary"] ?? subject ?? preview?.text ?? channelLabel(channel)}
+            {attributes?.["staff.summary"] ?? subject ?? describePreview(preview) ?? channelLabel(channel)}
           </span>
           <RelativeTime compact at={started_at_ms} />
         </Link>

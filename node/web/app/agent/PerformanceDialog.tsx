@@ -2,6 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { CircleCheck, Star } from "lucide-react";
 import { useState } from "react";
 import { Link } from "react-aria-components";
+import { describePreview } from "@/conversation/callMarker";
 import { api, customerName, serverNow, unwrap, useSession } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -109,7 +110,8 @@ function Resolved({ from, onOpen }: { from: number; onOpen: () => void }) {
           <Link className={styles.row} href={`/conversations/${conversation.number}`} onPress={onOpen}>
             <Avatar size="sm" name={customerName(conversation)} />
             <span className="truncate">
-              <strong>{customerName(conversation)}</strong> {conversation.subject ?? conversation.preview?.text}
+              <strong>{customerName(conversation)}</strong>{" "}
+              {conversation.subject ?? describePreview(conversation.preview)}
             </span>
             {conversation.rating && (
               <Badge icon={Star}>{t("agent.performance.stars", { rating: conversation.rating })}</Badge>

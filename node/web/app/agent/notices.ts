@@ -1,5 +1,6 @@
 import { Emitter, readStored, type ServerFrame, writeStored } from "@kaiwa/sdk";
 import { create } from "zustand";
+import { describePreview } from "@/conversation/callMarker";
 import {
   type AgentState,
   api,
@@ -119,7 +120,7 @@ async function report(frame: Extract<ServerFrame, { agent_seq: number }>, before
     const woke = view && (await wokeAt(conversation, view.last_seq, frame.at_ms).catch(() => false));
     add("assigned", t(woke ? "agent.notice.woke" : "agent.notice.assigned", { name: customerName(view ?? frame) }), {
       conversation,
-      detail: view?.subject ?? view?.preview?.text,
+      detail: view?.subject ?? describePreview(view?.preview),
     });
   } else if (frame.type === "unassigned") {
     markNoticesRead((notice) => notice.kind === "assigned" && notice.conversation === conversation);

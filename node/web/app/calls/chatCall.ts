@@ -1,3 +1,4 @@
+import { CALL_MARKER } from "@/conversation/callMarker";
 import { apiFetch, getConnection, useAgentState } from "@/data";
 import { t } from "@/i18n";
 import { formatClock, toast } from "@/ui";
@@ -32,7 +33,7 @@ export class ChatCall extends SignaledCall {
     this.tab = tab;
     this.repeat(undefined);
     this.update({ phase: "connecting" });
-    await this.announce("☎");
+    await this.announce(CALL_MARKER);
     const peer = await this.openPeer();
     await peer.setRemoteDescription({ type, sdp });
     this.repeat({ type: "answer", sdp: await this.describe(peer) });

@@ -2,6 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
 import { Link } from "react-aria-components";
+import { describePreview } from "@/conversation/callMarker";
 import { api, customerName, keys, unwrap } from "@/data";
 import { locale, t } from "@/i18n";
 import {
@@ -94,12 +95,12 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
       <Link href={`/conversations/${conversation.conversation}`} className={styles.item}>
         <span className={styles.title}>
           <span className="truncate">
-            {subject || preview?.text || t("contacts.timeline.untitled", { channel: channelLabel(channel) })}
+            {subject || describePreview(preview) || t("contacts.timeline.untitled", { channel: channelLabel(channel) })}
           </span>
           {status && <StatusBadge status={status} />}
         </span>
         {isRestricted && t("contacts.timeline.restricted")}
-        {subject && preview && <span className="truncate">{preview.text}</span>}
+        {subject && preview && <span className="truncate">{describePreview(preview)}</span>}
         <span className={styles.facts}>
           {facts.filter(Boolean).join(" · ")}
           {tags?.map((tag) => (

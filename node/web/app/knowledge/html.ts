@@ -1,10 +1,12 @@
 import { encodeHtmlEntities, generateJSON, type JSONContent } from "@tiptap/core";
 import { Marked } from "marked";
 import { formatting } from "@/composer/extensions";
+import { bareUrl } from "@/conversation/bareUrl";
 
 /** The server's dialect (`node/knowledge/src/markdown.rs`): line breaks are kept, and HTML other than `<br>` is text. */
 const dialect = new Marked({
   breaks: true,
+  tokenizer: { url: bareUrl },
   renderer: {
     checkbox: ({ checked }) => (checked ? "[x] " : "[ ] "),
     html({ text, block }) {

@@ -1,5 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
+import { describePreview } from "@/conversation/callMarker";
 import { customerName } from "@/data";
 import { t } from "@/i18n";
 import {
@@ -59,7 +60,7 @@ export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
                 <Avatar name={customerName(conversation)} channel={conversation.channel} />
                 <span className={styles.itemText}>
                   <strong className="truncate">{customerName(conversation)}</strong>
-                  <span className="truncate">{conversation.subject ?? conversation.preview?.text}</span>
+                  <span className="truncate">{conversation.subject ?? describePreview(conversation.preview)}</span>
                   <span>
                     {t(`live.phase.${conversation.phase}`)} · {formatRelative(conversation.started_at_ms, now)}
                   </span>

@@ -3,6 +3,7 @@ import { queryOptions, useMutation, useQuery } from "@tanstack/react-query";
 import { ArrowUpToLine, ChevronDown } from "lucide-react";
 import { useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
+import { describePreview } from "@/conversation/callMarker";
 import { pathOf } from "@/conversation/queries";
 import {
   api,
@@ -115,7 +116,7 @@ function Summary({ conversation }: { conversation: Conversation }) {
     });
   return (
     <div className={styles.summary}>
-      {(subject || preview) && <p className={styles.preview}>{subject || preview?.text}</p>}
+      {(subject || preview) && <p className={styles.preview}>{subject || describePreview(preview)}</p>}
       <Properties>
         <Property label={t("live.agents.status")}>{t(`live.phase.${phase}`)}</Property>
         {isQueued(conversation) && since_ms != null && (

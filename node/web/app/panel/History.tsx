@@ -1,6 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
+import { describePreview } from "@/conversation/callMarker";
 import { ApiError, api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
@@ -27,7 +28,7 @@ function Item({ conversation }: { conversation: Conversation }) {
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />
       <span className={styles.lines}>
-        <span className="truncate">{subject || preview?.text || channelLabel(channel)}</span>
+        <span className="truncate">{subject || describePreview(preview) || channelLabel(channel)}</span>
         <small className="truncate">{[formatDate(started_at_ms), ...outcome, ...tags].join(" · ")}</small>
         {summary && (
           <small className={styles.clamp} title={String(summary)}>

@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
+import { describePreview } from "@/conversation/callMarker";
 import { customerName } from "@/data";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
@@ -53,7 +54,7 @@ export function ConversationHit({ conversation, excerpts }: Schemas["Conversatio
             <Highlighted {...excerpt} />
           </p>
         ))}
-        {passages.length === 0 && preview && <p className="truncate">{preview.text}</p>}
+        {passages.length === 0 && preview && <p className="truncate">{describePreview(preview)}</p>}
         <div className={styles.meta}>
           {subject && <span className={styles.customer}>{inPlace(name)}</span>}
           <span>#{number}</span>

@@ -185,6 +185,7 @@ export default {
   "error.transcript_not_allowed": "We can't email this transcript yet. You can download it instead.",
   "error.transcript_limit_reached": "We can't email this transcript again. You can download it instead.",
 
+  "call.joined": "Joined the call",
   "call.voice": "Voice call",
   "call.video": "Video call",
   "call.screen": "Screen sharing",

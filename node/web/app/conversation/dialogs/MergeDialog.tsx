@@ -14,6 +14,7 @@ import {
 } from "@/data";
 import { t } from "@/i18n";
 import { Banner, ChannelIcon, channelLabel, formatRelative, PickerList, StatusBadge, toast } from "@/ui";
+import { describePreview } from "../callMarker";
 import { attempt, statusSnapshot } from "../operations";
 import { pathOf } from "../queries";
 import { useDebounced } from "../useDebounced";
@@ -75,7 +76,7 @@ export function MergeDialog({ conversation: target, onClose }: ConversationDialo
           emptyText={error ? errorMessage(error) : t(isPending ? "common.loading" : "conversation.merge.empty")}
           items={candidates.map((one) => ({
             id: one.conversation,
-            label: `#${one.number} ${one.subject ?? one.preview?.text ?? channelLabel(one.channel)}`,
+            label: `#${one.number} ${one.subject ?? describePreview(one.preview) ?? channelLabel(one.channel)}`,
             description: `${customerName(one)} · ${formatRelative(one.started_at_ms)}`,
             leading: <ChannelIcon channel={one.channel} />,
             trailing: one.status && <StatusBadge status={one.status} />,

@@ -1,5 +1,6 @@
 import { renderToStaticMarkup } from "react-dom/server";
 import { expect, test } from "vitest";
+import { toEditorHtml } from "@/knowledge/html";
 import { parseBody, RICH } from "../body";
 import { splitLinks } from "../links";
 import { Markdown } from "./Markdown";
@@ -26,8 +27,17 @@ test.each([
   ["See ", "https://a.example/x?y=1", "."],
   ["(", "https://a.example/Tea_(meal)", ")"],
   ["詳細は", "https://a.example/x", "をご覧ください。"],
+  ["（", "https://a.example/x", "）。"],
 ])("finds the link in %s%s%s", (before, href, after) => {
   expect(splitLinks(before + href + after)).toEqual([{ text: before }, { text: href, href }, { text: after }]);
+  for (const render of [html, toEditorHtml]) expect(render(before + href + after)).toContain(`>${href}</a>${after}`);
+});
+
+test("ends only bare URLs at Japanese text", () => {
+  expect(html("www.a.exampleかhttps://b.exampleへ")).toMatch(
+    />www\.a\.example<\/a>か<a .*>https:\/\/b\.example<\/a>へ/,
+  );
+  expect(html("<https://a.example/茶>")).toContain('href="https://a.example/%E8%8C%B6"');
 });
 
 test("tolerates malformed rich messages", () => {

@@ -1,5 +1,6 @@
-import { Lexer, type MarkedToken, type Token } from "marked";
+import { Lexer, type MarkedToken, type Token, Tokenizer } from "marked";
 import { createContext, createElement, Fragment, type ReactNode, use } from "react";
+import { bareUrl } from "../bareUrl";
 import { safeUrl, splitLinks } from "../links";
 import styles from "./Markdown.module.css";
 
@@ -102,9 +103,10 @@ interface TextProps {
 
 /** Untrusted Markdown. Embedded HTML is shown as text. */
 export function Markdown({ text, mentions = [] }: TextProps) {
+  const tokenizer = Object.assign(new Tokenizer(), { url: bareUrl });
   return (
     <div className={styles.prose} dir="auto">
-      {renderTokens(Lexer.lex(text, { gfm: true, breaks: true }), mentions)}
+      {renderTokens(Lexer.lex(text, { gfm: true, breaks: true, tokenizer }), mentions)}
     </div>
   );
 }

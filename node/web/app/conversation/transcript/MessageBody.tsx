@@ -7,6 +7,7 @@ import { language, t, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/shell/lazyPage";
 import { Badge, ErrorBoundary } from "@/ui";
 import { parseBody } from "../body";
+import { describeCallMarker } from "../callMarker";
 import { translate } from "../queries";
 import { mapUrl } from "./chat/model";
 import { ExternalLink, Markdown, PlainText } from "./Markdown";
@@ -101,7 +102,7 @@ export const MessageBody = memo(function MessageBody({
     ? agents?.map(({ name }) => name).filter((name) => text.includes(`@${name}`))
     : undefined;
   const Text = parts.isMarkdown && !isExternal ? Markdown : PlainText;
-  const content = <Text text={text} mentions={mentions} />;
+  const content = <Text text={isExternal ? text : describeCallMarker(text)} mentions={mentions} />;
   return (
     <>
       {translates && text && !parts.original ? <Translated text={text}>{content}</Translated> : content}

@@ -3,6 +3,7 @@ import clsx from "clsx";
 import { AlarmClock, Lock, Reply } from "lucide-react";
 import { type MouseEvent, memo } from "react";
 import { useHasDraft } from "@/composer/drafts";
+import { describePreview } from "@/conversation/callMarker";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, useSession } from "@/data";
 import { t } from "@/i18n";
@@ -40,7 +41,7 @@ function Preview({ conversation }: { conversation: Conversation }) {
         <Lock size={12} role="img" aria-label={t("inbox.row.note")} className={styles.note} />
       )}
       <span className={clsx("truncate", styles.grow, !conversation.subject && styles.subject)}>
-        {preview && previewText(preview.text)}
+        {previewText(describePreview(preview) ?? "")}
       </span>
     </>
   );

@@ -2,6 +2,7 @@
 import { getSchema } from "@tiptap/core";
 import { DOMParser as SchemaParser } from "@tiptap/pm/model";
 import { Marked, type TokenizerAndRendererExtension } from "marked";
+import { bareUrl } from "@/conversation/bareUrl";
 import { safeUrl } from "@/conversation/links";
 import { t } from "@/i18n";
 import { extensions, isRelative } from "../editor/schema";
@@ -35,7 +36,7 @@ const callout: TokenizerAndRendererExtension = {
 const reader = new Marked({
   extensions: [callout],
   // A footnote would otherwise be read as the definition of a link, and vanish.
-  tokenizer: { def: (source) => (source.startsWith("[^") ? undefined : false) },
+  tokenizer: { def: (source) => (source.startsWith("[^") ? undefined : false), url: bareUrl },
   renderer: {
     checkbox: ({ checked }) => (checked ? "☑ " : "☐ "),
     // Even parsing a style attribute violates the Content Security Policy.

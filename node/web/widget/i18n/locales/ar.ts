@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "لا يمكننا إرسال النص بالبريد بعد. يمكنك تنزيله.",
   "error.transcript_limit_reached": "لا يمكننا إرسال النص بالبريد مجددًا. يمكنك تنزيله.",
 
+  "call.joined": "تم الانضمام إلى المكالمة",
   "call.voice": "مكالمة صوتية",
   "call.video": "مكالمة فيديو",
   "call.screen": "مشاركة الشاشة",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Wir können den Verlauf noch nicht per E-Mail senden. Sie können ihn herunterladen.",
   "error.transcript_limit_reached": "Wir können den Verlauf nicht noch einmal senden. Sie können ihn herunterladen.",
 
+  "call.joined": "Dem Anruf beigetreten",
   "call.voice": "Sprachanruf",
   "call.video": "Videoanruf",
   "call.screen": "Bildschirmfreigabe",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Aún no podemos enviar la conversación por correo. Puedes descargarla.",
   "error.transcript_limit_reached": "No podemos volver a enviar la conversación. Puedes descargarla.",
 
+  "call.joined": "Se unió a la llamada",
   "call.voice": "Llamada de voz",
   "call.video": "Videollamada",
   "call.screen": "Pantalla compartida",

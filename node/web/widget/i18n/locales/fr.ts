@@ -188,6 +188,7 @@ export default {
     "L’envoi par e-mail n’est pas encore possible. Vous pouvez télécharger la conversation.",
   "error.transcript_limit_reached": "Nous ne pouvons plus envoyer cette conversation. Vous pouvez la télécharger.",
 
+  "call.joined": "A rejoint l’appel",
   "call.voice": "Appel audio",
   "call.video": "Appel vidéo",
   "call.screen": "Partage d’écran",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "עדיין אי אפשר לשלוח את התמליל באימייל. אפשר להוריד אותו.",
   "error.transcript_limit_reached": "אי אפשר לשלוח את התמליל שוב. אפשר להוריד אותו.",
 
+  "call.joined": "הצטרפות לשיחה",
   "call.voice": "שיחה קולית",
   "call.video": "שיחת וידאו",
   "call.screen": "שיתוף מסך",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Non possiamo ancora inviare la conversazione via email. Puoi scaricarla.",
   "error.transcript_limit_reached": "Non possiamo inviare di nuovo la conversazione. Puoi scaricarla.",
 
+  "call.joined": "Partecipa alla chiamata",
   "call.voice": "Chiamata vocale",
   "call.video": "Videochiamata",
   "call.screen": "Condivisione dello schermo",

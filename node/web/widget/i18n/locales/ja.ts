@@ -188,6 +188,7 @@ export default {
   "error.transcript_not_allowed": "この履歴はまだメールで送れません。ダウンロードをご利用ください。",
   "error.transcript_limit_reached": "この履歴はこれ以上メールで送れません。ダウンロードをご利用ください。",
 
+  "call.joined": "通話に参加しました",
   "call.voice": "音声通話",
   "call.video": "ビデオ通話",
   "call.screen": "画面共有",

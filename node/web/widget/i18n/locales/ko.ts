@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "아직 이메일로 보낼 수 없습니다. 대화 내역을 다운로드해 주세요.",
   "error.transcript_limit_reached": "더 이상 이메일로 보낼 수 없습니다. 대화 내역을 다운로드해 주세요.",
 
+  "call.joined": "통화에 참여했습니다",
   "call.voice": "음성 통화",
   "call.video": "영상 통화",
   "call.screen": "화면 공유",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "We kunnen dit gesprek nog niet e-mailen. Je kunt het wel downloaden.",
   "error.transcript_limit_reached": "We kunnen dit gesprek niet opnieuw e-mailen. Je kunt het wel downloaden.",
 
+  "call.joined": "Neemt deel aan de oproep",
   "call.voice": "Spraakoproep",
   "call.video": "Videogesprek",
   "call.screen": "Scherm delen",

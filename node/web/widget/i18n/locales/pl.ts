@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Nie możemy jeszcze wysłać zapisu e-mailem. Możesz go pobrać.",
   "error.transcript_limit_reached": "Nie możemy ponownie wysłać zapisu. Możesz go pobrać.",
 
+  "call.joined": "Dołącza do rozmowy",
   "call.voice": "Rozmowa głosowa",
   "call.video": "Rozmowa wideo",
   "call.screen": "Udostępnianie ekranu",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Ainda não podemos enviar a conversa por e-mail. Você pode baixá-la.",
   "error.transcript_limit_reached": "Não podemos enviar a conversa novamente. Você pode baixá-la.",
 
+  "call.joined": "Entrou na chamada",
   "call.voice": "Chamada de voz",
   "call.video": "Chamada de vídeo",
   "call.screen": "Compartilhamento de tela",

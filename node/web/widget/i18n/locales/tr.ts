@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "Dökümü henüz e-postayla gönderemiyoruz. Bunun yerine indirebilirsiniz.",
   "error.transcript_limit_reached": "Dökümü tekrar gönderemiyoruz. Bunun yerine indirebilirsiniz.",
 
+  "call.joined": "Aramaya katıldı",
   "call.voice": "Sesli arama",
   "call.video": "Görüntülü arama",
   "call.screen": "Ekran paylaşımı",

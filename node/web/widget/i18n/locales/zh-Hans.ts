@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "暂时无法通过邮件发送，您可以下载记录。",
   "error.transcript_limit_reached": "无法再次通过邮件发送，您可以下载记录。",
 
+  "call.joined": "已加入通话",
   "call.voice": "语音通话",
   "call.video": "视频通话",
   "call.screen": "屏幕共享",

@@ -187,6 +187,7 @@ export default {
   "error.transcript_not_allowed": "目前還無法寄送，您可以下載記錄。",
   "error.transcript_limit_reached": "無法再次寄送，您可以下載記錄。",
 
+  "call.joined": "已加入通話",
   "call.voice": "語音通話",
   "call.video": "視訊通話",
   "call.screen": "螢幕分享",

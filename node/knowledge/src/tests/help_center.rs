@@ -130,6 +130,17 @@ async fn repeated_votes_count_once_and_are_rate_limited() {
 }
 
 #[tokio::test]
+async fn an_image_outlives_its_article_because_the_history_shows_it() {
+    let (node, site) = site().await;
+    let upload = json!({ "data": STANDARD.encode("GIF89a") });
+    let stored = admin(&node, "POST", "knowledge/images", Some(upload)).await.ok();
+    let url = stored["path"].as_str().unwrap();
+    put(&node, "article", "map", article("Map", &format!("![Map]({url})"))).await;
+    admin(&node, "DELETE", "knowledge/articles/map", None).await.ok();
+    assert_eq!(get(&site, url.splitn(4, '/').last().unwrap()).await.status, 200);
+}
+
+#[tokio::test]
 async fn only_raster_images_are_stored() {
     let (node, site) = site().await;
     let upload = |file: &str| {

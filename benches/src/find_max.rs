@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use policy::toml_input::duration_ms;
 
 use crate::report::{Report, Verdict};
 use crate::run::{self, Job, TargetArgs};
 use crate::search::Search;
+use crate::slo::{self, Limit};
 
 /// Converts a scale factor to a percentage, which is the unit that the rate search uses.
 const PERCENT: f64 = 100.0;
@@ -28,7 +28,7 @@ pub(crate) struct FindMaxArgs {
     scenario: PathBuf,
     /// Comma-separated latency limits, each of the form `[MEASURE.](p50|p90|p99|p999|max|mean)<TIME`. MEASURE defaults
     /// to `message_ack`
-    #[arg(long, value_name = "LIMITS", default_value = "p99<100ms", value_parser = slo)]
+    #[arg(long, value_name = "LIMITS", default_value = "p99<100ms", value_parser = parse_slo)]
     slo: Slo,
     /// Factor by which all rates are multiplied in the first trial
     #[arg(long, default_value_t = 1.0)]
@@ -50,34 +50,10 @@ pub(crate) struct FindMaxArgs {
 #[derive(Clone, Debug, PartialEq)]
 struct Slo(Vec<Limit>);
 
-#[derive(Clone, Debug, PartialEq)]
-struct Limit {
-    measure: String,
-    value: String,
-    most_ms: f64,
-}
-
-fn slo(text: &str) -> Result<Slo, String> {
-    let limit = |part: &str| {
-        let wrong = || format!("invalid limit `{part}`: expected a value such as p99<100ms or start_offer.p99<25ms");
-        let (what, most) = part.split_once('<').ok_or_else(wrong)?;
-        let (measure, value) = what.trim().split_once('.').unwrap_or(("message_ack", what.trim()));
-        let known = run::record::MEASURES.iter().any(|(_, name, _)| *name == measure);
-        let values = ["p50", "p90", "p99", "p999", "max", "mean"];
-        if !known || !values.contains(&value) {
-            return Err(wrong());
-        }
-        let most_ms = duration_ms(most.trim()).ok_or_else(wrong)? as f64;
-        Ok(Limit {
-            measure: measure.to_owned(),
-            value: value.to_owned(),
-            most_ms,
-        })
-    };
-    text.split(',')
-        .map(|part| limit(part.trim()))
-        .collect::<Result<_, _>>()
-        .map(Slo)
+fn parse_slo(text: &str) -> Result<Slo, String> {
+    let measures: Vec<&'static str> = run::record::MEASURES.iter().map(|(_, name, _)| *name).collect();
+    let limits = text.split(',').map(|part| slo::parse(part, "message_ack", &measures));
+    limits.collect::<Result<_, _>>().map(Slo)
 }
 
 impl Slo {
@@ -85,19 +61,12 @@ impl Slo {
     /// must acknowledge at least 95% of the messages, and the report's verdict must be a pass.
     fn broken(&self, report: &Report) -> Option<String> {
         for limit in &self.0 {
-            let Some(summary) = report.measures.get(&limit.measure) else {
+            let Some(summary) = report.measures.get(limit.measure) else {
                 return Some(format!("no samples were recorded for {}", limit.measure));
             };
-            let found_ms = match limit.value.as_str() {
-                "p50" => summary.p50_ms,
-                "p90" => summary.p90_ms,
-                "p99" => summary.p99_ms,
-                "p999" => summary.p999_ms,
-                "max" => summary.max_ms,
-                _ => summary.mean_ms,
-            };
-            if found_ms > limit.most_ms {
-                return Some(format!("{}.{} is {found_ms:.1} ms", limit.measure, limit.value));
+            let found_ms = limit.measured_ms(summary);
+            if found_ms > limit.limit_ms {
+                return Some(format!("{}.{} is {found_ms:.1} ms", limit.measure, limit.statistic));
             }
         }
         let count = |name: &str| report.counts.get(name).copied().unwrap_or(0) as f64;
@@ -182,24 +151,4 @@ pub(crate) fn run(args: &FindMaxArgs) -> Result<ExitCode> {
     } else {
         ExitCode::FAILURE
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn slo_limits_are_parsed() {
-        let limit = |measure: &str, value: &str, most_ms| Limit {
-            measure: measure.to_owned(),
-            value: value.to_owned(),
-            most_ms,
-        };
-        assert_eq!(slo("p99<100ms"), Ok(Slo(vec![limit("message_ack", "p99", 100.0)])));
-        let both = vec![limit("message_ack", "p50", 5.0), limit("start_offer", "max", 1_000.0)];
-        assert_eq!(slo("p50<5ms, start_offer.max<1s"), Ok(Slo(both)));
-        for wrong in ["", "p99", "p99<100", "p98<1s", "nothing.p99<1s", "p99<1s,"] {
-            assert!(slo(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -19,8 +19,10 @@
 //! `chaos-tests`. Microbenchmarks are separate `cargo bench` targets, not subcommands.
 
 mod access;
+mod capacity;
 mod compare;
 mod find_max;
+mod lmtp;
 mod machine;
 mod messages;
 mod modes;
@@ -31,6 +33,7 @@ mod run;
 mod scenario;
 mod search;
 mod sim;
+mod slo;
 
 use std::process::ExitCode;
 
@@ -59,6 +62,8 @@ enum Command {
     Generate(run::fleet::GenerateArgs),
     /// Test whether the runs in B are significantly slower or faster than those in A
     Compare(compare::CompareArgs),
+    /// Find the highest mixed load that a cluster sustains within a latency objective, and its bottleneck
+    Capacity(capacity::CapacityArgs),
     /// Find the highest rate at which a scenario meets its service level objectives
     FindMax(find_max::FindMaxArgs),
     /// Measure WebSocket messaging between customers and agents on a local three-node cluster
@@ -86,6 +91,7 @@ fn main() -> ExitCode {
         Command::Coordinate(args) => run::coordinate(&args),
         Command::Generate(args) => run::fleet::generate(&args),
         Command::Compare(args) => compare::run(&args),
+        Command::Capacity(args) => capacity::run(&args),
         Command::FindMax(args) => find_max::run(&args),
         Command::Messages(args) => messages::run(&args).map(code),
         Command::Automation(args) => messages::automation::run(&args).map(code),

@@ -4,14 +4,14 @@
 //! open-loop, so it does not wait for responses.
 
 pub(crate) mod automation;
-mod connection;
-mod drive;
-mod fixture;
+pub(crate) mod connection;
+pub(crate) mod drive;
+pub(crate) mod fixture;
 mod idle;
 pub(crate) mod instructions;
-mod recorder;
+pub(crate) mod recorder;
 mod report;
-mod schedule;
+pub(crate) mod schedule;
 mod search;
 
 use std::io::{self, Write};

@@ -5,11 +5,11 @@
 
 mod abuse;
 mod channels;
-mod connect_storm;
+pub(crate) mod connect_storm;
 mod drain;
 mod fan_out;
 mod fault;
-mod history;
+pub(crate) mod history;
 mod page;
 mod pairs;
 mod raw;

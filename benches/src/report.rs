@@ -1,7 +1,7 @@
 //! Load-test reports, which are written as `report.json` and `report.html`.
 
 pub(crate) mod html;
-mod plots;
+pub(crate) mod plots;
 pub(crate) mod prediction;
 pub(crate) mod text;
 

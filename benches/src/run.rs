@@ -106,7 +106,7 @@ pub(crate) struct TargetArgs {
     key: Option<String>,
     /// Name prefix for the tenants created on the target cluster. Other tenants are not modified
     #[arg(long, value_name = "NAME", default_value = "bench")]
-    tenant: String,
+    pub tenant: String,
     #[command(flatten)]
     pub own: LocalClusterArgs,
 }

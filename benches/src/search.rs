@@ -1,60 +1,93 @@
 //! Finds the highest load that the cluster can sustain within a given limit. The search raises the rate until a run
 //! fails, bisects the last interval, and confirms the result with repeated runs.
 
-/// The factor by which the rate increases until a run fails.
-const STEP: f64 = 1.5;
-/// The precision of the search. Bisection stops once the lowest failing rate divided by the highest passing rate is at
-/// most this value.
+/// The default ratio of the lowest failing rate to the highest passing rate at which bisection stops.
 const CLOSE_ENOUGH: f64 = 1.1;
-/// The number of additional consecutive passing runs needed to confirm a rate.
-const CONFIRMATIONS: u32 = 2;
 /// The lowest rate to try. If the search would go lower, it ends without a result.
-const RATE_MIN: f64 = 1.0;
+pub(crate) const RATE_MIN: f64 = 1.0;
 
-/// The state of a search for the highest rate that meets a limit.
+/// The parameters of a [`Search`].
 #[derive(Clone, Copy, Debug)]
+pub(crate) struct SearchOptions {
+    /// The factor by which the rate changes until one rate has passed and another has failed.
+    pub step: f64,
+    /// The ratio of the lowest failing rate to the highest passing rate at which bisection stops.
+    pub precision: f64,
+    /// The number of additional passing runs needed to confirm a rate.
+    pub confirmations: usize,
+    /// The number of failed runs per rate that are attributed to noise and repeated.
+    pub retries: usize,
+    /// The highest rate to try.
+    pub rate_max: f64,
+}
+
+impl Default for SearchOptions {
+    fn default() -> Self {
+        Self {
+            step: 1.5,
+            precision: CLOSE_ENOUGH,
+            confirmations: 2,
+            retries: 0,
+            rate_max: f64::INFINITY,
+        }
+    }
+}
+
+/// An exponential search (Bentley and Yao, 1976) for the highest rate that meets a limit.
+///
+/// The bounds are derived from all runs so far, so the search backtracks if a rate fails its confirmation.
+#[derive(Clone, Debug)]
 pub(crate) struct Search {
     /// The rate to use for the next run.
     pub next: f64,
-    /// The highest rate that met the limit.
-    good: Option<f64>,
-    /// The lowest rate that violated the limit.
-    bad: Option<f64>,
-    /// The number of repeat runs that have passed at the rate `good`, not counting the first.
-    confirmed: u32,
+    options: SearchOptions,
+    /// The rate of each run, and whether it passed.
+    runs: Vec<(f64, bool)>,
 }
 
 impl Search {
-    /// Starts a search whose first run uses `rate`.
+    /// Starts a search with the default options whose first run uses `rate`.
     pub(crate) fn from(rate: f64) -> Self {
+        Self::new(rate, SearchOptions::default())
+    }
+
+    /// Starts a search whose first run uses `rate`, or the highest permitted rate if that is lower.
+    pub(crate) fn new(rate: f64, options: SearchOptions) -> Self {
         Self {
-            next: rate,
-            good: None,
-            bad: None,
-            confirmed: 0,
+            next: rate.min(options.rate_max),
+            options,
+            runs: Vec::new(),
         }
     }
 
+    fn count(&self, rate: f64, passed: bool) -> usize {
+        self.runs.iter().filter(|run| **run == (rate, passed)).count()
+    }
+
+    /// Returns the lowest rate that has failed more often than the retries allow.
+    pub(crate) fn lowest_failing(&self) -> Option<f64> {
+        let rates = self.runs.iter().map(|run| run.0);
+        rates
+            .filter(|rate| self.count(*rate, false) > self.options.retries)
+            .reduce(f64::min)
+    }
+
+    /// Returns the highest rate below [`Self::lowest_failing`] that has passed, whether or not it is confirmed.
+    pub(crate) fn highest_passing(&self) -> Option<f64> {
+        let failing = self.lowest_failing().unwrap_or(f64::INFINITY);
+        let passing = self.runs.iter().filter(|(rate, passed)| *passed && *rate < failing);
+        passing.map(|run| run.0).reduce(f64::max)
+    }
+
     /// Records whether the run at `next` met the limit, and chooses the next rate.
-    pub(crate) fn learn(&mut self, good: bool) {
-        match (good, self.good == Some(self.next)) {
-            (true, true) => self.confirmed += 1,
-            (true, false) => {
-                self.good = Some(self.next);
-                self.confirmed = 0;
-            }
-            // The earlier pass at this rate was chance. Continue below it.
-            (false, true) => {
-                self.bad = Some(self.next);
-                self.good = None;
-            }
-            (false, false) => self.bad = Some(self.next),
-        }
-        self.next = match (self.good, self.bad) {
-            (Some(good), Some(bad)) if bad / good <= CLOSE_ENOUGH => good,
+    pub(crate) fn learn(&mut self, passed: bool) {
+        self.runs.push((self.next, passed));
+        // A failure that is retried moves neither bound, so the same rate is chosen again.
+        self.next = match (self.highest_passing(), self.lowest_failing()) {
+            (Some(good), Some(bad)) if bad / good <= self.options.precision => good,
             (Some(good), Some(bad)) => (good * bad).sqrt(),
-            (Some(good), None) => good * STEP,
-            (None, Some(bad)) => bad / CLOSE_ENOUGH.powi(2),
+            (Some(good), None) => (good * self.options.step).min(self.options.rate_max),
+            (None, Some(bad)) => bad / self.options.step,
             (None, None) => self.next,
         };
     }
@@ -62,8 +95,8 @@ impl Search {
     /// Returns `None` while the search continues, `Some(Some(rate))` once a rate is confirmed, or `Some(None)` if no
     /// rate met the limit.
     pub(crate) fn ended(&self) -> Option<Option<f64>> {
-        if self.confirmed >= CONFIRMATIONS {
-            return Some(self.good);
+        if self.count(self.next, true) > self.options.confirmations {
+            return Some(Some(self.next));
         }
         (self.next < RATE_MIN).then_some(None)
     }
@@ -76,7 +109,10 @@ mod tests {
     /// Runs a search in which `good(n, rate)` decides whether run `n` passes. Returns the rate found and the number of
     /// runs.
     fn search(from: f64, good: impl Fn(u32, f64) -> bool) -> (Option<f64>, u32) {
-        let mut search = Search::from(from);
+        finish(Search::from(from), good)
+    }
+
+    fn finish(mut search: Search, good: impl Fn(u32, f64) -> bool) -> (Option<f64>, u32) {
         for n in 0..100 {
             if let Some(found) = search.ended() {
                 return (found, n);
@@ -104,6 +140,34 @@ mod tests {
         // A rate of 1,500 passes once by chance.
         let (found, _) = search(1_000.0, |n, rate| rate <= 1_000.0 || (n == 1 && rate == 1_500.0));
         assert!((800.0..=1_000.0).contains(&found.unwrap()), "{found:?}");
+    }
+
+    #[test]
+    fn with_a_retry_no_single_outlier_changes_the_result() {
+        let options = SearchOptions {
+            retries: 1,
+            ..SearchOptions::default()
+        };
+        for outlier in 0..20 {
+            let (found, _) = finish(Search::new(100.0, options), |n, rate| {
+                (rate <= 1_000.0) != (n == outlier)
+            });
+            assert!(
+                (1_000.0 / CLOSE_ENOUGH..=1_000.0).contains(&found.unwrap()),
+                "run {outlier}: {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_highest_permitted_rate_is_confirmed_and_never_exceeded() {
+        let options = SearchOptions {
+            rate_max: 200.0,
+            ..SearchOptions::default()
+        };
+        for (from, runs) in [(100.0, 5), (900.0, 3)] {
+            assert_eq!(finish(Search::new(from, options), |_, _| true), (Some(200.0), runs));
+        }
     }
 
     #[test]

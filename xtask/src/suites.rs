@@ -487,6 +487,11 @@ impl Suites<'_> {
             bench("100"),
             bench("600 --fill import --steps fill,storage,search,intraday,year,contacts --per-agent 3 --contacts 300"),
         ];
+        // The load is low and the objective loose, so the run fails only if an operation or the cleanup does.
+        let capacity = Step::program(self.workspace.target("debug/kaiwa-bench"))
+            .args("capacity --rate 5 --max-rate 10 --chats 8 --for 4s --warm-up 1s --confirmations 1".split(' '))
+            .args("--mix chat=6,conversation=1,email=1,search=1,reports=1 --slo p99<10s --out".split(' '))
+            .path(self.workspace.target("capacity-report"));
         vec![
             opensearch(),
             self.counterpart("seaweedfs").needs(&[SEAWEEDFS, BOTO3]),
@@ -494,6 +499,9 @@ impl Suites<'_> {
                 .needs(&[PYTHON, Conda("duckdb", "duckdb-cli=1.5")]),
             stream("nats").needs(&nats),
             stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
+            Check::new("capacity-bench", [capacity])
+                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
+                .load(Load::Exclusive),
             Check::new("history-bench", runs).after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench")),
         ]
     }

@@ -46,6 +46,8 @@ pub(super) struct OutgoingMessage {
     pub epoch: Option<u64>,
     /// The length of the message text, in bytes.
     pub bytes: usize,
+    /// Text to append after the padding. It must need no escaping in JSON.
+    pub text: Option<Arc<str>>,
 }
 
 /// The result of any command except sending a message. `Ok` holds the conversation ID if the command created one, and
@@ -59,11 +61,11 @@ enum Instruction {
 
 /// A handle to a WebSocket connection. It is cheap to clone, and the connection closes when the last clone is dropped.
 #[derive(Clone, Debug)]
-pub(super) struct LoadConnection(mpsc::UnboundedSender<Instruction>);
+pub(crate) struct LoadConnection(mpsc::UnboundedSender<Instruction>);
 
 impl LoadConnection {
     /// Connects to a node and spawns a task that drives the connection.
-    pub(super) async fn connect(
+    pub(crate) async fn connect(
         url: &str,
         token: String,
         board: SharedRecorders,
@@ -87,7 +89,7 @@ impl LoadConnection {
     }
 
     /// Sends a command other than a message and returns the ID of the conversation that it created, if any.
-    pub(super) async fn command(&self, frame: ClientFrame) -> Result<Option<String>> {
+    pub(crate) async fn command(&self, frame: ClientFrame) -> Result<Option<String>> {
         let (to, answer) = oneshot::channel();
         let _ = self.0.send(Instruction::Command(frame, to));
         match answer
@@ -119,7 +121,8 @@ async fn greeted(url: &str, token: String) -> Result<Socket> {
         id: 0,
         frame: ClientFrame::Hello {
             token: Some(token),
-            instance: 1,
+            // Command numbers restart with each connection, and must not be mistaken for retries.
+            instance: u64::from(rand::random::<u32>()) + 1,
             resume: Resume::default(),
         },
     };
@@ -353,6 +356,7 @@ impl OutgoingMessage {
         }
         out.push_str(r#","body":{"text":""#);
         text_of(&mut out, self.run, self.id, self.bytes);
+        out.push_str(self.text.as_deref().unwrap_or_default());
         out.push_str("\"}}");
         out
     }
@@ -404,6 +408,7 @@ mod tests {
                 conversation: conversation.as_str().into(),
                 epoch,
                 bytes: 50,
+                text: None,
             };
             let read = ClientEnvelope::parse(&message.to_text(9)).unwrap();
             let ClientFrame::Message {

@@ -2,13 +2,13 @@
 //! delivery, and samples CPU time and metrics before and after.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use local_cluster::Scrape;
 use local_cluster::ledger::Side;
+use tokio::task::JoinHandle;
 
 use super::connection::OutgoingMessage;
 use super::fixture::{Current, MessageFixture, Observations, Pair, SharedRecorders};
@@ -33,7 +33,7 @@ const TICK: Duration = Duration::from_millis(1);
 
 /// The parameters of one benchmark run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Plan {
+pub(crate) struct Plan {
     /// The run number, starting at 1.
     pub run: u64,
     /// Messages per second, summed over both directions.
@@ -129,36 +129,39 @@ async fn watch_memory(pids: &[u32], from: Instant, length: Duration) -> Result<V
     Ok(seen.iter().map(|points| Growth::of(points)).collect())
 }
 
-/// Executes one run according to `plan` and returns its results.
-pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
+/// Starts recording and sending the messages of `plan`. Returns the start of the schedule and the sender's task, which
+/// yields `true` if it aborted the run. Ending the recording stops the sender.
+pub(crate) fn begin(pairs: &Arc<Vec<Pair>>, board: &SharedRecorders, plan: Plan) -> (Instant, JoinHandle<bool>) {
     let window = Window {
         from_us: plan.warm_up.as_micros() as u64,
         until_us: (plan.warm_up + plan.length).as_micros() as u64,
     };
-    let noted = stage.board.noted();
-    let load_before = load_average();
     // Start after a short delay so that the first messages are not late.
     let started = Instant::now() + Duration::from_millis(20);
-    stage.board.begin(Current {
+    board.begin(Current {
         run: plan.run,
         started,
-        recorder: Recorder::new(stage.pairs.len(), window),
+        recorder: Recorder::new(pairs.len(), window),
     });
-    let over = Arc::new(AtomicBool::new(false));
     let sender = Sender {
-        pairs: Arc::clone(&stage.pairs),
-        board: stage.board.clone(),
+        pairs: Arc::clone(pairs),
+        board: board.clone(),
         plan,
         started,
-        over: Arc::clone(&over),
     };
-    let sending = tokio::task::spawn_blocking(move || sender.send_all());
+    (started, tokio::task::spawn_blocking(move || sender.send_all()))
+}
+
+/// Executes one run according to `plan` and returns its results.
+pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
+    let noted = stage.board.noted();
+    let load_before = load_average();
+    let (started, sending) = begin(&stage.pairs, &stage.board, plan);
     let before = look(stage, started + plan.warm_up).await?;
     let memory = watch_memory(&pids(stage)[1..], started + plan.warm_up, plan.length).await?;
     let after = look(stage, started + plan.warm_up + plan.length).await?;
-    over.store(true, Ordering::Relaxed);
     let broken_off = sending.await?;
-    settle(stage, plan.run).await;
+    settle(&stage.board, plan.run).await;
     let current = stage
         .board
         .end()
@@ -187,8 +190,6 @@ struct Sender {
     board: SharedRecorders,
     plan: Plan,
     started: Instant,
-    /// Whether the measurement period has ended.
-    over: Arc<AtomicBool>,
 }
 
 impl Sender {
@@ -220,7 +221,7 @@ impl Sender {
             let Some((ids, open)) = sent else { return true };
             ids.into_iter()
                 .for_each(|id| say(&self.pairs, run, id, self.plan.bytes));
-            let late = self.over.load(Ordering::Relaxed) && self.started.elapsed() > length + LATE_MAX;
+            let late = self.started.elapsed() > length + LATE_MAX;
             if open > behind_max || late {
                 return true;
             }
@@ -237,20 +238,22 @@ pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
         Side::Agent => (&pair.agent, Some(pair.epoch)),
     };
     let conversation = Arc::clone(&pair.conversation);
+    let turn = (2 * id.number as usize + id.sender % 2).checked_rem(pair.texts.len());
     talker.say(OutgoingMessage {
         run,
         id,
         conversation,
         epoch,
         bytes,
+        text: turn.map(|turn| Arc::clone(&pair.texts[turn])),
     });
 }
 
 /// Waits until the run has no messages in flight, or until [`SETTLING`] has elapsed.
-pub(super) async fn settle(stage: &MessageFixture, run: u64) {
+pub(crate) async fn settle(board: &SharedRecorders, run: u64) {
     let until = Instant::now() + SETTLING;
     while Instant::now() < until {
-        match stage.board.recorder(run, |recorder, _| recorder.open()) {
+        match board.recorder(run, |recorder, _| recorder.open()) {
             Some(open) if open > 0 => tokio::time::sleep(Duration::from_millis(10)).await,
             _ => return,
         }

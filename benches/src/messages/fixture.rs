@@ -39,7 +39,7 @@ burst_per_principal = 1000000
 ";
 
 /// The run in progress, shared by all connection tasks.
-pub(super) struct Current {
+pub(crate) struct Current {
     /// The run number, starting at 1. It is embedded in each message's text.
     pub run: u64,
     /// The time at which the run started.
@@ -50,7 +50,7 @@ pub(super) struct Current {
 
 /// Counts of connection-level problems.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Observations {
+pub(crate) struct Observations {
     /// The number of times a client received a transcript entry whose sequence number skipped ahead. Each gap indicates
     /// a delivery bug in the node.
     pub gaps: u64,
@@ -68,7 +68,7 @@ struct ObservationLog {
 
 /// A shared handle through which connection tasks record their events.
 #[derive(Clone, Default)]
-pub(super) struct SharedRecorders(Arc<Mutex<ObservationLog>>);
+pub(crate) struct SharedRecorders(Arc<Mutex<ObservationLog>>);
 
 impl SharedRecorders {
     fn with<T>(&self, act: impl FnOnce(&mut ObservationLog) -> T) -> T {
@@ -81,7 +81,7 @@ impl SharedRecorders {
     }
 
     /// Stops recording and returns the run, or `None` if no run was in progress.
-    pub(super) fn end(&self) -> Option<Current> {
+    pub(crate) fn end(&self) -> Option<Current> {
         self.with(|notes| notes.current.take())
     }
 
@@ -110,6 +110,16 @@ impl SharedRecorders {
         self.with(|notes| notes.owners.insert(conversation, (agent, epoch)));
     }
 
+    /// Waits until a conversation is assigned, and returns the agent's index and the assignment's epoch.
+    pub(crate) async fn owner(&self, conversation: &str) -> (usize, u64) {
+        loop {
+            if let Some(owner) = self.with(|notes| notes.owners.get(conversation).copied()) {
+                return owner;
+            }
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    }
+
     /// Records a gap in the sequence of a conversation's entries.
     pub(super) fn gap(&self) {
         self.with(|notes| notes.noted.gaps += 1);
@@ -127,13 +137,13 @@ impl SharedRecorders {
     }
 
     /// Returns the total numbers of sequence gaps and disconnects over all runs.
-    pub(super) fn noted(&self) -> Observations {
+    pub(crate) fn noted(&self) -> Observations {
         self.with(|notes| notes.noted)
     }
 }
 
 /// A conversation and the connections of its two participants.
-pub(super) struct Pair {
+pub(crate) struct Pair {
     /// The conversation ID.
     pub conversation: Arc<str>,
     /// The epoch that identifies the agent's assignment to this conversation. The agent includes it with every message.
@@ -142,6 +152,8 @@ pub(super) struct Pair {
     pub customer: LoadConnection,
     /// The connection of the assigned agent.
     pub agent: LoadConnection,
+    /// Texts that the messages carry in rotation, if any. They must need no escaping in JSON.
+    pub texts: Vec<Arc<str>>,
 }
 
 /// How many conversations the benchmark opens, and how many each customer and agent takes part in.
@@ -242,27 +254,19 @@ impl MessageFixture {
                 for conversation in started {
                     let conversation = conversation.context("a conversation could not be started")?;
                     let conversation = conversation.context("the start acknowledgment has no conversation ID")?;
-                    let (owner, epoch) = self.owner(&conversation).await;
+                    let (owner, epoch) = self.board.owner(&conversation).await;
                     pairs.push(Pair {
                         conversation: conversation.into(),
                         epoch,
                         customer: customer.clone(),
                         agent: agents[owner].clone(),
+                        texts: Vec::new(),
                     });
                 }
                 coming -= now;
             }
         }
         Ok(pairs)
-    }
-
-    async fn owner(&self, conversation: &str) -> (usize, u64) {
-        loop {
-            if let Some(owner) = self.board.with(|notes| notes.owners.get(conversation).copied()) {
-                return owner;
-            }
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
     }
 
     /// Returns the ID of the node that leads the tenant's shard.
@@ -272,7 +276,8 @@ impl MessageFixture {
     }
 }
 
-fn start() -> ClientFrame {
+/// Returns the frame that starts a chat.
+pub(crate) fn start() -> ClientFrame {
     ClientFrame::Start {
         number: 0,
         customer: None,

@@ -175,7 +175,7 @@ async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
                 BYTES,
             );
         }
-        settle(stage, run).await;
+        settle(&stage.board, run).await;
     }
     let outcome = stage
         .board

@@ -44,7 +44,7 @@ pub(super) struct Window {
 }
 
 /// Measures the latencies of one run and forwards every event to the conversation's [`DeliveryLedger`].
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     window: Window,
     conversations: Vec<DeliveryLedger>,
     open: u32,
@@ -61,7 +61,7 @@ pub(super) struct Recorder {
 }
 
 /// The latencies and message counts of a finished run.
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     /// The number of messages sent, including the warm-up.
     pub sent: u64,
     /// The number of messages acknowledged, including the warm-up.
@@ -158,7 +158,7 @@ impl Recorder {
     }
 
     /// Finishes the run and returns its results. Outstanding messages count as lost or unanswered.
-    pub(super) fn close(self) -> Outcome {
+    pub(crate) fn close(self) -> Outcome {
         let mut faults = Faults::default();
         self.conversations
             .iter()

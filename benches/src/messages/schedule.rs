@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 
 /// The distribution of message send times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Arrivals {
+pub(crate) enum Arrivals {
     /// Independent arrivals, with exponentially distributed intervals and random senders
     Poisson,
     /// Evenly spaced arrivals, with senders taking turns
@@ -18,7 +18,7 @@ pub(super) enum Arrivals {
 
 /// A scheduled message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Planned {
+pub(crate) struct Planned {
     /// The intended send time, relative to the start of the run.
     pub at: Duration,
     /// The index of the sender, in `0..senders`.
@@ -26,7 +26,7 @@ pub(super) struct Planned {
 }
 
 /// An iterator over a run's scheduled messages in time order. The same arguments always produce the same schedule.
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     arrivals: Arrivals,
     rate: f64,
     senders: usize,
@@ -38,7 +38,7 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Creates a schedule that lasts for `length`, with `rate` messages per second shared among all `senders`.
-    pub(super) fn new(arrivals: Arrivals, rate: f64, senders: usize, length: Duration, seed: u64) -> Self {
+    pub(crate) fn new(arrivals: Arrivals, rate: f64, senders: usize, length: Duration, seed: u64) -> Self {
         Self {
             arrivals,
             rate,

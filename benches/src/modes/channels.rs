@@ -15,11 +15,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use protocol::conversation::{EntryContent, EntryPage, Party};
 use routing::ids::CustomerId;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 
 use super::fault::{leaders, shard_of};
 use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, pairs, row};
+use crate::lmtp;
 use crate::machine::load_average;
 use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
@@ -91,40 +90,6 @@ struct Service {
     refused: AtomicU64,
 }
 
-/// Delivers an email over LMTP (RFC 2033) and returns the server's final reply.
-async fn deliver(to: SocketAddr, customer: u64, number: usize) -> Result<String> {
-    let from = address(customer);
-    let mail = format!(
-        "From: {from}\r\nTo: {MAILBOX}\r\nSubject: bench\r\nMessage-ID: <{customer}.{number}@mail.example>\r\n\r\n{number}\r\n.\r\n"
-    );
-    let mut server = BufReader::new(TcpStream::connect(to).await?);
-    let words = [
-        ("", "220"),
-        ("LHLO mail.example\r\n", "250 "),
-        (&format!("MAIL FROM:<{from}>\r\n"), "250"),
-        (&format!("RCPT TO:<{MAILBOX}>\r\n"), "250"),
-        ("DATA\r\n", "354"),
-        (&mail, "250"),
-    ];
-    let mut line = String::new();
-    for (word, wanted) in words {
-        server.write_all(word.as_bytes()).await?;
-        loop {
-            line.clear();
-            ensure!(
-                server.read_line(&mut line).await? > 0,
-                "the node closed the LMTP connection"
-            );
-            // In a multiline reply, every line but the last has a hyphen after the status code.
-            if line.as_bytes().get(3) != Some(&b'-') {
-                break;
-            }
-        }
-        ensure!(line.starts_with(wanted), "{line}");
-    }
-    Ok(line)
-}
-
 fn address(customer: u64) -> String {
     format!("p{customer}@mail.example")
 }
@@ -138,9 +103,11 @@ impl Service {
     /// not accepted.
     async fn bring(&self, customer: u64, number: usize, attempt: usize) -> Result<()> {
         if self.is_mail(customer) {
-            return deliver(self.mail[attempt % self.mail.len()], customer, number)
-                .await
-                .map(drop);
+            let (server, id) = (
+                self.mail[attempt % self.mail.len()],
+                format!("{customer}.{number}@mail.example"),
+            );
+            return lmtp::deliver(server, &address(customer), MAILBOX, &id, &number.to_string()).await;
         }
         let said =
             json!({ "id": format!("{customer}-{number}"), "from": format!("P{customer}"), "text": number.to_string() });

@@ -145,7 +145,7 @@ impl Generator {
 }
 
 /// Raises the soft limit on open files to the hard limit and returns the limit in effect. Child processes inherit it.
-pub(super) fn files_max() -> u64 {
+pub(crate) fn files_max() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(u64::MAX);
     let raised = Rlimit {

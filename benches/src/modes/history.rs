@@ -16,7 +16,7 @@ mod results;
 mod site;
 mod storage;
 mod table;
-mod text;
+pub(crate) mod text;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

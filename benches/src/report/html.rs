@@ -64,18 +64,7 @@ pub(crate) fn page(report: &Report) -> Result<String> {
     page.push_str("<h2>Over time</h2>\n<p class=\"small\">The gray area is the warm-up, which the latencies above exclude. Each latency is plotted at the \
          operation's intended start time. Latency axes are logarithmic.</p>\n<div class=\"grid\">\n");
     for picture in plots::all(report)? {
-        let legend: Vec<String> = picture
-            .legend
-            .iter()
-            .map(|(name, colour)| format!("<span style=\"color: {colour}\">━ {}</span>", escaped(name)))
-            .collect();
-        let _ = writeln!(
-            page,
-            "<figure><figcaption>{} <small>{}</small></figcaption>{}</figure>",
-            escaped(picture.title),
-            legend.join(" "),
-            picture.svg
-        );
+        page.push_str(&figure(&picture));
     }
     let _ = writeln!(page, "</div>\n<h2>Environment</h2>\n{}", environment(report));
     let _ = writeln!(
@@ -86,7 +75,23 @@ pub(crate) fn page(report: &Report) -> Result<String> {
     Ok(page)
 }
 
-fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+/// Renders a chart with its title and legend.
+pub(crate) fn figure(chart: &plots::Chart) -> String {
+    let legend: Vec<String> = chart
+        .legend
+        .iter()
+        .map(|(name, colour)| format!("<span style=\"color: {colour}\">━ {}</span>", escaped(name)))
+        .collect();
+    format!(
+        "<figure><figcaption>{} <small>{}</small></figcaption>{}</figure>\n",
+        escaped(chart.title),
+        legend.join(" "),
+        chart.svg
+    )
+}
+
+/// Renders a table, escaping every cell.
+pub(crate) fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = String::from("<table><tr>");
     head.iter()
         .for_each(|cell| table.push_str(&format!("<th>{}</th>", escaped(cell))));

@@ -24,15 +24,16 @@ const LOG_MIN_MS: f64 = 0.01;
 /// customers and is less noisy.
 const LEVEL_POINTS: usize = 60;
 
-/// A named data series. `theory` marks a prediction, which is drawn dashed.
-struct Line {
-    name: String,
-    points: Vec<(f64, f64)>,
-    theory: bool,
+/// A named data series. `theory` marks a prediction or a limit, which is drawn dashed.
+pub(crate) struct Line {
+    pub name: String,
+    pub points: Vec<(f64, f64)>,
+    pub theory: bool,
 }
 
 impl Line {
-    fn of(name: impl Into<String>, points: impl IntoIterator<Item = (f64, f64)>) -> Self {
+    /// Creates a series of measurements.
+    pub(crate) fn of(name: impl Into<String>, points: impl IntoIterator<Item = (f64, f64)>) -> Self {
         Self {
             name: name.into(),
             points: points.into_iter().collect(),
@@ -41,12 +42,25 @@ impl Line {
     }
 }
 
-struct Plot {
-    title: &'static str,
-    y: &'static str,
-    log: bool,
-    y_max: Option<f64>,
-    lines: Vec<Line>,
+/// The series of a plot, and its vertical axis.
+pub(crate) struct Plot {
+    pub title: &'static str,
+    /// The label of the vertical axis.
+    pub y: &'static str,
+    pub log: bool,
+    pub y_max: Option<f64>,
+    pub lines: Vec<Line>,
+}
+
+/// The horizontal axis of a plot, which starts at 0.
+pub(crate) struct Axis {
+    pub label: &'static str,
+    /// The end of the axis, unless a point lies beyond it.
+    pub until: f64,
+    /// The end of a shaded range that starts at 0.
+    pub shaded_until: f64,
+    /// Whether each measurement is marked with a dot.
+    pub dots: bool,
 }
 
 fn failed(error: impl std::fmt::Display) -> anyhow::Error {
@@ -54,7 +68,7 @@ fn failed(error: impl std::fmt::Display) -> anyhow::Error {
 }
 
 /// A rendered plot with its title and legend.
-pub(super) struct Chart {
+pub(crate) struct Chart {
     pub title: &'static str,
     pub svg: String,
     /// The name and CSS color of each line. The legend is rendered outside the SVG so that it covers no data.
@@ -71,26 +85,39 @@ fn colour(n: usize, theory: bool) -> RGBColor {
 ///
 /// Returns an error if a plot cannot be drawn.
 pub(super) fn all(report: &Report) -> Result<Vec<Chart>> {
-    let mut pictures = Vec::new();
-    for plot in plots(report) {
-        if plot.lines.iter().any(|line| line.points.len() > 1) {
-            let named = plot
-                .lines
-                .iter()
-                .enumerate()
-                .filter(|(_, line)| !line.points.is_empty());
-            let legend = named.map(|(n, line)| {
-                let RGBColor(r, g, b) = colour(n, line.theory);
-                (line.name.clone(), format!("#{r:02x}{g:02x}{b:02x}"))
-            });
-            pictures.push(Chart {
-                title: plot.title,
-                svg: draw(&plot, report)?,
-                legend: legend.collect(),
-            });
-        }
-    }
-    Ok(pictures)
+    let axis = Axis {
+        label: "seconds",
+        until: report.warm_up_s + report.length_s,
+        shaded_until: report.warm_up_s,
+        dots: false,
+    };
+    plots(report)
+        .iter()
+        .filter(|plot| plot.lines.iter().any(|line| line.points.len() > 1))
+        .map(|plot| render(plot, &axis))
+        .collect()
+}
+
+/// Renders a plot, which must have at least one point.
+///
+/// # Errors
+///
+/// Returns an error if the plot cannot be drawn.
+pub(crate) fn render(plot: &Plot, axis: &Axis) -> Result<Chart> {
+    let named = plot
+        .lines
+        .iter()
+        .enumerate()
+        .filter(|(_, line)| !line.points.is_empty());
+    let legend = named.map(|(n, line)| {
+        let RGBColor(r, g, b) = colour(n, line.theory);
+        (line.name.clone(), format!("#{r:02x}{g:02x}{b:02x}"))
+    });
+    Ok(Chart {
+        title: plot.title,
+        svg: draw(plot, axis)?,
+        legend: legend.collect(),
+    })
 }
 
 /// Returns the reporting intervals to plot: the warm-up and the measurement period. The final wait for outstanding
@@ -297,34 +324,25 @@ fn memory(report: &Report) -> Vec<Line> {
     lines
 }
 
-fn draw(plot: &Plot, report: &Report) -> Result<String> {
+fn draw(plot: &Plot, axis: &Axis) -> Result<String> {
     let points = || plot.lines.iter().flat_map(|line| &line.points);
     let most = points().map(|(_, y)| *y).fold(0.0, f64::max);
     let least = points().map(|(_, y)| *y).fold(f64::INFINITY, f64::min);
     let mut picture = String::new();
     {
         let area = SVGBackend::with_string(&mut picture, SIZE).into_drawing_area();
-        let until_s = points()
-            .map(|(x, _)| *x)
-            .fold(report.warm_up_s + report.length_s, f64::max);
-        let x = 0.0..until_s;
+        let until = points().map(|(x, _)| *x).fold(axis.until, f64::max);
+        let x = 0.0..until;
         if plot.log {
             // Round to powers of ten so that the axis starts and ends on a grid line.
             let (low, high) = (
                 10_f64.powf(least.max(LOG_MIN_MS).log10().floor()),
                 10_f64.powf(most.log10().ceil()),
             );
-            chart(
-                &area,
-                plot,
-                report,
-                x,
-                (low..high.max(low * 10.0)).log_scale(),
-                low..high,
-            )?;
+            chart(&area, plot, axis, x, (low..high.max(low * 10.0)).log_scale(), low..high)?;
         } else {
             let high = plot.y_max.unwrap_or(most * 1.08).max(1e-9);
-            chart(&area, plot, report, x, 0.0..high, 0.0..high)?;
+            chart(&area, plot, axis, x, 0.0..high, 0.0..high)?;
         }
         area.present().map_err(failed)?;
     }
@@ -344,7 +362,7 @@ fn number(value: &f64) -> String {
 fn chart<Y>(
     area: &DrawingArea<SVGBackend<'_>, plotters::coord::Shift>,
     plot: &Plot,
-    report: &Report,
+    axis: &Axis,
     x: Range<f64>,
     y: Y,
     heights: Range<f64>,
@@ -361,14 +379,13 @@ where
         .y_label_area_size(62)
         .build_cartesian_2d(x, y)
         .map_err(failed)?;
-    // Shade the warm-up, which the summary statistics exclude.
-    let warm_up = [(0.0, heights.start), (report.warm_up_s, heights.end)];
+    let shaded = [(0.0, heights.start), (axis.shaded_until, heights.end)];
     chart
-        .draw_series([Rectangle::new(warm_up, RGBColor(238, 238, 238).filled())])
+        .draw_series([Rectangle::new(shaded, RGBColor(238, 238, 238).filled())])
         .map_err(failed)?;
     chart
         .configure_mesh()
-        .x_desc("seconds")
+        .x_desc(axis.label)
         .y_desc(plot.y)
         .y_labels(6)
         .y_label_formatter(&number)
@@ -391,6 +408,13 @@ where
             chart.draw_series(LineSeries::new(points, style))
         };
         drawn.map_err(failed)?;
+        if axis.dots && !line.theory {
+            let dots = line
+                .points
+                .iter()
+                .map(|point| Circle::new(*point, 3_i32, style.filled()));
+            chart.draw_series(dots).map_err(failed)?;
+        }
     }
     Ok(())
 }

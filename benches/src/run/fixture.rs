@@ -118,20 +118,7 @@ impl RunFixture {
         nonce: u32,
         config: &str,
     ) -> Result<Self> {
-        let mut stage = match place {
-            TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes, config).await?,
-            TargetCluster::Target { urls, admins, key, .. } => Self {
-                local: None,
-                urls: urls.clone(),
-                admins: admins.iter().map(|url| url.trim_end_matches('/').to_owned()).collect(),
-                key: key.clone(),
-                http: client()?,
-                tenants: Vec::new(),
-                durability: "unknown (external cluster)".to_owned(),
-                data: None,
-                mail: Vec::new(),
-            },
-        };
+        let mut stage = Self::without_tenants(place, config).await?;
         let prefix = match place {
             TargetCluster::Own { .. } => "bench",
             TargetCluster::Target { tenant_prefix, .. } => tenant_prefix.as_str(),
@@ -151,6 +138,30 @@ impl RunFixture {
             .await?;
         stage.tenants = made;
         Ok(stage)
+    }
+
+    /// Starts or connects to the cluster. A local cluster's nodes get the TOML sections in `config`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local cluster fails to start.
+    pub(crate) async fn without_tenants(place: &TargetCluster, config: &str) -> Result<Self> {
+        let trimmed =
+            |urls: &[String]| -> Vec<String> { urls.iter().map(|url| url.trim_end_matches('/').to_owned()).collect() };
+        match place {
+            TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes, config).await,
+            TargetCluster::Target { urls, admins, key, .. } => Ok(Self {
+                local: None,
+                urls: trimmed(urls),
+                admins: trimmed(admins),
+                key: key.clone(),
+                http: client()?,
+                tenants: Vec::new(),
+                durability: "unknown (external cluster)".to_owned(),
+                data: None,
+                mail: Vec::new(),
+            }),
+        }
     }
 
     async fn own(binary: &Path, dir: &Path, nodes: u64, config: &str) -> Result<Self> {
@@ -197,19 +208,34 @@ impl RunFixture {
         name: String,
         many: bool,
     ) -> Result<Tenant> {
-        let kid = name.clone();
-        let secret = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-        let text = tenants::tenant_file(scenario, plan, &name, &kid, &secret);
-        let file = TenantFile::parse(
-            &format!("tenant file generated for scenario {}", scenario.name),
-            &text,
-            [],
-        )?;
-        let made = file.plan(&Existing::default())?;
         // UUIDv7 makes the IDs sort by creation time.
         let id = TenantId(uuid::Uuid::now_v7().as_u128());
+        let file = |secret: &str| tenants::tenant_file(scenario, plan, &name, &name, secret);
+        let tenant = self
+            .create_tenant(number % self.admins.len(), id, &name, file, many)
+            .await?;
+        Ok(Tenant { plan, ..tenant })
+    }
+
+    /// Creates a tenant through the node at index `node`. `file` returns its tenant file, given the secret of its
+    /// signing key. Set `many` if other tenants are being created concurrently.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is invalid or a request fails. The tenant may then exist in part.
+    pub(crate) async fn create_tenant(
+        &self,
+        node: usize,
+        id: TenantId,
+        name: &str,
+        file: impl FnOnce(&str) -> String,
+        many: bool,
+    ) -> Result<Tenant> {
+        let kid = name.to_owned();
+        let secret = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+        let file = TenantFile::parse(&format!("tenant file generated for {name}"), &file(&secret), [])?;
+        let made = file.plan(&Existing::default())?;
         let base = format!("/v1/admin/tenants/{id}");
-        let node = number % self.admins.len();
         self.put(node, &base, &json!({ "name": name })).await?;
         let policy = json!(PolicyBody::from(&made.policy));
         self.put(node, &format!("{base}/policy?force=true"), &policy)
@@ -234,12 +260,19 @@ impl RunFixture {
             .map(|(id, queue)| (queue.name.clone(), *id))
             .collect();
         Ok(Tenant {
-            plan,
+            plan: 0,
             id,
             queues,
             kid,
             secret,
         })
+    }
+
+    /// Prepares an authenticated request to the admin API of the node at index `node`.
+    pub(crate) fn admin(&self, node: usize, method: Method, path: &str) -> reqwest::RequestBuilder {
+        self.http
+            .request(method, format!("{}{path}", self.admins[node]))
+            .bearer_auth(&self.key)
     }
 
     /// Sends an idempotent `PUT` request to the admin API of the node at index `node`, retrying transient error
@@ -252,7 +285,7 @@ impl RunFixture {
         let until = Instant::now() + REPEATED_FOR;
         loop {
             let url = format!("{}{path}", self.admins[node]);
-            let request = self.http.request(Method::PUT, &url).bearer_auth(&self.key).json(body);
+            let request = self.admin(node, Method::PUT, path).json(body);
             let answer = request.send().await.with_context(|| url.clone())?;
             let status = answer.status();
             if status.is_success() {

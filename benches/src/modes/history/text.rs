@@ -171,7 +171,7 @@ fn pick(items: &[&'static str], rng: &mut ChaCha8Rng) -> &'static str {
 
 /// The text of one conversation.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Transcript {
+pub(crate) struct Transcript {
     /// The language code, `en` or `ja`.
     pub language: &'static str,
     /// The customer's name.
@@ -182,7 +182,7 @@ pub(super) struct Transcript {
 
 impl Transcript {
     /// Generates conversation `number`. The result depends only on the arguments.
-    pub(super) fn generate(seed: u64, number: u64, messages: u64) -> Self {
+    pub(crate) fn generate(seed: u64, number: u64, messages: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(number);
         let language: &Language = if rng.random_bool(JAPANESE_SHARE) {
@@ -237,7 +237,7 @@ pub(super) fn unique_word(number: u64) -> String {
 }
 
 /// Returns a term that an agent might search for: a common word, a rare word or an order number.
-pub(super) fn search_term(rng: &mut ChaCha8Rng, conversations: u64) -> String {
+pub(crate) fn search_term(rng: &mut ChaCha8Rng, conversations: u64) -> String {
     let mut term = String::new();
     match rng.random_range(0..3_u8) {
         0 => term.push_str(pick(&ENGLISH.words[30..], rng)),

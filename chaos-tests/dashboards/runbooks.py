@@ -225,6 +225,12 @@ def majority_lost(cluster):
         node.start()
 
 
+def left_draining(cluster):
+    cluster.nodes[2].ask("POST", "/v1/admin/node/drain", {"delay_s": 300, "force": True})
+    yield
+    cluster.nodes[2].run("cluster", "drain", "--cancel")
+
+
 def leaders_change(cluster):
     for turn in range(12):
         cluster.nodes[0].ask("POST", "/v1/admin/cluster/shards/1/leader", {"node": turn % 3 + 1})
@@ -966,6 +972,16 @@ def planning_job_stuck(cluster):
     cluster.nodes[2].restart()
 
 
+def balancer_left_off(cluster):
+    node = cluster.nodes[0]
+    node.run("cluster", "balance", "--disable")
+    for shard in node.ask("GET", "/v1/admin/cluster/status")["shards"]:
+        node.run("cluster", "transfer-leader", str(shard["shard"]), "1")
+    yield
+    for transfer in json.loads(node.run("cluster", "balance", "--enable", "--json"))["transfers"]:
+        node.run("cluster", "transfer-leader", str(transfer["shard"]), str(transfer["to"]))
+
+
 def new_node_freezes(cluster):
     first = cluster.nodes[0]
     node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
@@ -1007,6 +1023,7 @@ WALKS = {
     "KaiwaNodeDown": node_down,
     "KaiwaShardWithoutLeader": majority_lost,
     "KaiwaNodeNotReady": majority_lost,
+    "KaiwaNodeLeftDraining": left_draining,
     "KaiwaFrequentLeaderChanges": leaders_change,
     "KaiwaClockSkew": clock_off,
     "KaiwaCertificateExpiring": certificate_ends,
@@ -1060,6 +1077,8 @@ WALKS = {
     "KaiwaBackupFailing": backup_fails,
     "KaiwaSlaAttainmentLow": slas_breached,
     "KaiwaAutomationFailing": rule_fails,
+    # Must not follow a restart or a transfer, which leaves the leaders unbalanced for a while.
+    "KaiwaLeadersUnbalanced": balancer_left_off,
     "KaiwaPlanningJobsFailing": planning_job_fails,
     "KaiwaPlanningJobsDelayed": planning_job_stuck,
     "KaiwaCatchUpStalled": new_node_freezes,

@@ -58,6 +58,11 @@ impl NodeClock {
         *self.agreed.lock() = Some((wall_ms.saturating_add_signed(-off_ms), at));
     }
 
+    /// Returns whether the last comparison found this node's clock outside the allowed skew.
+    pub(crate) fn is_skewed(&self) -> bool {
+        self.off_ms.load(Ordering::Relaxed) != 0
+    }
+
     /// Returns the last wall time that the nodes agreed on, in Unix milliseconds, and when it was measured.
     pub(crate) fn agreed(&self) -> Option<(u64, Instant)> {
         *self.agreed.lock()

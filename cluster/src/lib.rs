@@ -59,6 +59,7 @@ pub mod handover;
 mod identity;
 mod known_bugs;
 pub mod limits;
+pub mod load;
 mod log_retention;
 mod membership;
 pub mod ports;

@@ -16,6 +16,7 @@ pub trait TypeVisitor {
 pub fn visit_types(visitor: &mut impl TypeVisitor) {
     visitor.visit::<crate::backup::BackupInfo>();
     visitor.visit::<crate::identity::Membership>();
+    visitor.visit::<crate::load::ReplicaReport>();
     visitor.visit::<crate::storage::LogPosition>();
     visitor.visit::<crate::version::Versions>();
     visitor.visit::<frames::ChangeResponse>();

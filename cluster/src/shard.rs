@@ -25,6 +25,7 @@ use crate::raft::followers::{Followers, Replication};
 use crate::raft::frames::{Lane, ProposeResponse};
 use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
+use crate::raft::log_growth::LogGrowth;
 use crate::raft::machine::{AppliedMark, Machine, Stores};
 use crate::raft::network::Links;
 use crate::raft::network::transfer::Receiver;
@@ -53,7 +54,7 @@ pub(crate) enum TransferReason {
     Clock,
     /// The leader's state has diverged from the state of the majority of replicas.
     Diverged,
-    /// The leader's node leads more shards than other nodes do, and the transfer evens out the load.
+    /// The transfer evens out the load, or moves the leader to the preferred zone.
     Rebalance,
 }
 
@@ -123,6 +124,9 @@ pub(crate) struct Replica {
     /// index).
     pub(crate) questions: Rounds,
     pub(crate) handover: Handover,
+    /// When balancing last moved the leadership away from this replica.
+    pub(crate) rebalanced_at: parking_lot::Mutex<Option<Instant>>,
+    growth: Arc<LogGrowth>,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
     /// The shard's Raft log. The reference is weak so that it does not keep the log open.
@@ -194,7 +198,7 @@ impl Replica {
             policy: parts.retention,
             raft: raft.clone(),
             log: log_engine.clone(),
-            growth,
+            growth: growth.clone(),
             followers: links.followers.clone(),
             free_bytes: parts.free_bytes,
         };
@@ -222,6 +226,8 @@ impl Replica {
             rounds: Rounds::default(),
             questions: Rounds::default(),
             handover: Handover::default(),
+            rebalanced_at: parking_lot::Mutex::default(),
+            growth,
             digests,
             links,
             log: log_engine,
@@ -344,6 +350,12 @@ impl Replica {
     /// Returns the version of the log format that is enabled as of the last applied entry.
     pub(crate) fn version(&self) -> u16 {
         self.mark.borrow().version
+    }
+
+    /// Returns the shard's recent commands per second.
+    pub(crate) fn load(&self) -> u64 {
+        let now_ms = self.clock.now_ms();
+        self.growth.rate.lock().per_second(now_ms)
     }
 
     pub(crate) fn leader(&self) -> Option<NodeId> {

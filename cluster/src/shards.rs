@@ -3,6 +3,7 @@
 mod bootstrap;
 mod bundles;
 mod catch_up;
+mod drain;
 mod failover;
 mod forward;
 mod gauges;
@@ -27,11 +28,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use self::drain::VoterProbe;
 use self::maintenance::address_change::Addresses;
 pub use self::maintenance::placement::{PlacementPolicy, Placer, Step};
 use self::maintenance::resync::Resyncs;
 use self::maintenance::{
-    address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement, rebalance,
+    address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement,
     replica_recovery, slow_disk,
 };
 use self::router::Router;
@@ -408,14 +410,12 @@ impl Shards {
         }
         inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
         inner.spawn_maintenance(health::watch(shards.clone()));
-        inner.spawn_maintenance(rebalance::watch(inner.clone()));
         Ok(shards)
     }
 
     /// Starts this node's shards on the storage, network and clock of `environment`, for example in a simulation.
     ///
-    /// Unlike [`Self::start`], it omits some background tasks, such as disk space monitoring, consistency checks and
-    /// leader rebalancing.
+    /// Unlike [`Self::start`], it omits some background tasks, such as disk space monitoring and consistency checks.
     ///
     /// # Errors
     ///

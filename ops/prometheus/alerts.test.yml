@@ -21,6 +21,21 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwashardwithoutleader
       - { eval_time: 6m, alertname: KaiwaShardWithoutLeader }
 
+  - name: a forgotten drain fires an alert until it is canceled
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_draining{instance="a"}', values: '1x62 0x3' }
+    alert_rule_test:
+      - { eval_time: 59m, alertname: KaiwaNodeLeftDraining }
+      - eval_time: 61m
+        alertname: KaiwaNodeLeftDraining
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              summary: a has been draining for an hour
+              runbook: docs/operators/runbooks.md#kaiwanodeleftdraining
+      - { eval_time: 64m, alertname: KaiwaNodeLeftDraining }
+
   - name: a counter whose series starts with its first event fires an alert
     interval: 15s
     input_series:
@@ -97,6 +112,21 @@ tests:
               summary: The messaging account line of shop is failing
               runbook: docs/operators/runbooks.md#kaiwachannelfailing
       - { eval_time: 20m, alertname: KaiwaChannelFailing }
+
+  - name: a plan that is not carried out fires an alert, but ordinary balancing does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_balancer_planned_transfers{instance="a"}', values: '3x4 0x4 2x69 0x9' }
+    alert_rule_test:
+      - { eval_time: 65m, alertname: KaiwaLeadersUnbalanced }
+      - eval_time: 75m
+        alertname: KaiwaLeadersUnbalanced
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Shard leaders have been unbalanced for an hour
+              runbook: docs/operators/runbooks.md#kaiwaleadersunbalanced
+      - { eval_time: 85m, alertname: KaiwaLeadersUnbalanced }
 
   - name: repeated worker failures fire an alert, but a single restart does not
     interval: 1m

@@ -27,6 +27,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is not ready'
           runbook: docs/operators/runbooks.md#kaiwanodenotready
+      - alert: KaiwaNodeLeftDraining
+        expr: 'kaiwa_draining == 1'
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has been draining for an hour'
+          runbook: docs/operators/runbooks.md#kaiwanodeleftdraining
       - alert: KaiwaReplicaClosed
         expr: 'kaiwa_raft_closed_replicas > 0'
         for: 1m
@@ -47,6 +54,13 @@ groups:
         annotations:
           summary: 'The leader of shard {{ $labels.shard }} changes frequently'
           runbook: docs/operators/runbooks.md#kaiwafrequentleaderchanges
+      - alert: KaiwaLeadersUnbalanced
+        expr: 'max(kaiwa_balancer_planned_transfers) > 0'
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Shard leaders have been unbalanced for an hour'
+          runbook: docs/operators/runbooks.md#kaiwaleadersunbalanced
       - alert: KaiwaReplicationLagHigh
         expr: 'kaiwa_raft_replication_lag_entries > 10000'
         for: 5m

@@ -543,6 +543,8 @@ impl Suites<'_> {
         };
         vec![
             prometheus("runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
+            self.counterpart("drain").load(Load::Exclusive),
+            self.counterpart("balancer").load(Load::Exclusive),
             prometheus("dashboards", "check"),
             tool(
                 "alerts",

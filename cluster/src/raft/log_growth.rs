@@ -2,7 +2,10 @@
 
 use std::sync::atomic::AtomicU64;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+use crate::load::CommandRate;
 
 /// A replica's progress since its last snapshot.
 #[derive(Default)]
@@ -13,4 +16,6 @@ pub(crate) struct LogGrowth {
     pub(crate) built_index: AtomicU64,
     /// Notified when a snapshot has been built.
     pub(crate) built: Notify,
+    /// How fast commands arrive. Snapshots do not reset it.
+    pub(crate) rate: Mutex<CommandRate>,
 }

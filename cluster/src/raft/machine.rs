@@ -174,6 +174,7 @@ impl Machine {
         self.version = self.version.max(version);
         // A new leader's clock may be behind its predecessor's, and log time must never go backward.
         self.at_ms = self.at_ms.max(at_ms);
+        self.stores.growth.rate.lock().record(self.at_ms, commands.len());
         let started = std::time::Instant::now();
         let batch = Batch {
             index: id.index,

@@ -48,6 +48,7 @@ pub(super) fn report(inner: &Inner) {
         set("kaiwa_raft_snapshot_index", status.snapshot_index);
         set("kaiwa_raft_purged_index", status.purged_index);
         set("kaiwa_raft_proposals_pending", status.pending);
+        set("kaiwa_raft_command_rate", replica.load());
         set("kaiwa_raft_voters", status.voters.len() as u64);
         set("kaiwa_raft_learners", status.learners.len() as u64);
         set("kaiwa_raft_version", status.version.into());

@@ -180,6 +180,10 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.held())
         }
+        kind::LOAD => {
+            let (shard, ()) = unpack::<()>(body)?;
+            packed(shard, inner.load_reports())
+        }
         kind::PLACEMENT => {
             let (shard, what) = unpack::<PlacementFrame>(body)?;
             packed(shard, inner.place_here(shard, what).await)

@@ -5,6 +5,7 @@ pub mod agents;
 pub mod archive;
 pub mod audit;
 pub mod backups;
+pub mod balance;
 pub mod calendars;
 pub mod cluster;
 pub mod conversations;
@@ -39,11 +40,12 @@ use engine::http::input::JsonBody;
 use engine::{AppState, Reply};
 use protocol::status::ReloadBody;
 use runtime::problem::Problem;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::drain::{DrainAction, DrainBody, DrainResponse};
 use crate::health::NodeControl;
 
 /// Returns all routes under `/v1/admin` that this crate defines.
@@ -52,6 +54,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(cluster::routes())
         .merge(archive::routes())
         .merge(backups::routes())
+        .merge(balance::routes())
         .merge(encryption::routes())
         .merge(tenants::routes())
         .merge(tenant_lifecycle::routes())
@@ -77,7 +80,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(conversations::routes())
         .merge(history::routes())
         .merge(reports::routes())
-        .routes(routes!(drain))
+        .routes(routes!(drain, drain_progress, cancel_drain))
         .routes(routes!(reload));
     if fail::has_failpoints() {
         return routes.merge(failpoints::routes());
@@ -85,25 +88,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
     routes
 }
 
-/// A request to drain a node. It has no fields.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct DrainBody {}
-
-/// The confirmation that a node has started to drain.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct DrainResponse {
-    /// Whether the node is draining, that is, moving its clients and shard leadership to other nodes. Always `true`.
-    pub draining: bool,
-}
-
 /// Drains the node that receives the request.
 ///
-/// The node starts to fail its readiness check, transfers leadership of its shards and tells clients to reconnect to
-/// other nodes. The response does not wait for the drain to finish.
+/// The node fails its readiness check, transfers leadership one shard at a time, and asks its clients to reconnect to
+/// other nodes over `period_s`. The response does not wait for the drain to finish. If the node is already draining, it
+/// continues with the new options.
 ///
 /// # Errors
-/// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
+/// Returns `quorum_at_risk` if stopping the node would leave a shard without a quorum, unless `force` is set. Returns
+/// `invalid_value` if a duration is too long, and `stopping` if the node is shutting down.
 #[utoipa::path(
     post, path = "/v1/admin/node/drain", tag = "cluster", request_body = DrainBody,
     responses((status = 202, body = DrainResponse)),
@@ -112,10 +105,43 @@ pub struct DrainResponse {
 pub async fn drain(
     State(state): State<AppState>,
     _: Administrator,
-    JsonBody(DrainBody {}): JsonBody<DrainBody>,
+    JsonBody(options): JsonBody<DrainBody>,
 ) -> Result<(StatusCode, axum::Json<DrainResponse>), Problem> {
-    (state.extension::<NodeControl>().drain)();
-    Ok((StatusCode::ACCEPTED, axum::Json(DrainResponse { draining: true })))
+    options.validate()?;
+    let progress = (state.extension::<NodeControl>().drain)(DrainAction::Start(options)).await?;
+    Ok((StatusCode::ACCEPTED, axum::Json(progress)))
+}
+
+/// Retrieves the progress of this node's drain.
+///
+/// The node probes its peers for each request, even if it is not draining. This can take a few seconds.
+///
+/// # Errors
+/// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
+#[utoipa::path(
+    get, path = "/v1/admin/node/drain", tag = "cluster",
+    responses((status = 200, body = DrainResponse)),
+    extensions(("x-permission" = json!("operator")))
+)]
+pub async fn drain_progress(State(state): State<AppState>, _: Administrator) -> Reply<DrainResponse> {
+    let progress = (state.extension::<NodeControl>().drain)(DrainAction::Inspect).await?;
+    Ok(axum::Json(progress))
+}
+
+/// Cancels this node's drain.
+///
+/// The node accepts connections and leadership again. The request has no effect if the node is not draining.
+///
+/// # Errors
+/// Returns `stopping` if the node is shutting down.
+#[utoipa::path(
+    delete, path = "/v1/admin/node/drain", tag = "cluster",
+    responses((status = 200, body = DrainResponse)),
+    extensions(("x-permission" = json!("operator")))
+)]
+pub async fn cancel_drain(State(state): State<AppState>, _: Administrator) -> Reply<DrainResponse> {
+    let progress = (state.extension::<NodeControl>().drain)(DrainAction::Cancel).await?;
+    Ok(axum::Json(progress))
 }
 
 /// The options for reloading a node's configuration.

@@ -14,6 +14,8 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::drain::DrainFn;
+
 /// How long the readiness check waits for each shard to confirm that it has a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the result of a readiness check is cached. Caching keeps frequent probes from adding load.
@@ -26,8 +28,8 @@ pub struct NodeControl {
     pub readiness: ReadinessProbe,
     /// A function that renders the Prometheus metrics for `/metrics`.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// A function that starts draining the node and returns immediately.
-    pub drain: Arc<dyn Fn() + Send + Sync>,
+    /// A function that starts, inspects or cancels the node's drain.
+    pub drain: DrainFn,
     /// A function that reloads the node's configuration.
     pub reload: ReloadFn,
     /// The number of shards to create if a new cluster is initialized on this node without an explicit shard count.

@@ -33,6 +33,7 @@
 
 mod access;
 pub mod admin;
+pub mod balancer;
 pub mod bulk;
 pub mod companies;
 pub mod contact_blocking;
@@ -45,6 +46,7 @@ pub mod conversation_list;
 pub mod conversations;
 pub mod customers;
 pub mod directory;
+pub mod drain;
 pub mod erasure;
 mod feature;
 pub mod handling;

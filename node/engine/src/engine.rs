@@ -5,6 +5,7 @@
 
 pub mod agent_cache;
 mod backup;
+mod busy_shards;
 pub mod indexing;
 mod leader;
 pub(crate) mod local_tenants;
@@ -14,7 +15,6 @@ pub mod tenants;
 pub(crate) mod why;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -142,7 +142,6 @@ struct Inner {
     agent_cache: AgentCache,
     redaction_rules: RedactionCache,
     log_ciphers: LogCiphers,
-    draining: AtomicBool,
     directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
     indexer: Indexer,
@@ -171,7 +170,6 @@ impl Engine {
                 agent_cache: AgentCache::default(),
                 redaction_rules: RedactionCache::default(),
                 log_ciphers: LogCiphers::default(),
-                draining: AtomicBool::new(false),
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
                 indexer: Indexer::default(),
@@ -708,8 +706,8 @@ impl Engine {
         self.inner.replicas.keyring()
     }
 
-    /// Creates a tenant on the shard with the fewest tenants and initializes its encryption keys, or renames an
-    /// existing tenant.
+    /// Creates a tenant on the shard with the fewest tenants, avoiding busy shards, and initializes its encryption
+    /// keys. If the tenant exists, it is renamed.
     ///
     /// # Errors
     /// Returns an error if the command is rejected, the cluster is not initialized or unavailable, or the outcome is
@@ -724,10 +722,16 @@ impl Engine {
         if shards == 0 {
             return Err(EngineError::NoLeader);
         }
+        let metadata = self.metadata();
+        let busy = match metadata.balancer.disabled || metadata.tenants.contains_key(&tenant) {
+            true => Default::default(),
+            false => busy_shards::select(self.inner.shards.shard_loads().await),
+        };
         self.propose_metadata(MetadataCommand::PutTenant {
             tenant,
             name: name.clone(),
             shards,
+            busy,
         })
         .await?;
         self.command(tenant, key, Command::PutTenant { name }).await?;
@@ -805,32 +809,7 @@ impl Engine {
     /// Returns whether this node is draining, that is, refusing new connections and asking clients to reconnect
     /// elsewhere.
     pub fn draining(&self) -> bool {
-        self.inner.draining.load(Ordering::Relaxed)
-    }
-
-    /// Starts draining this node. The node fails its readiness check, transfers leadership of its shards and asks
-    /// clients to reconnect elsewhere. The process keeps running until it is stopped.
-    pub async fn drain(&self) {
-        if self.inner.draining.swap(true, Ordering::Relaxed) {
-            return;
-        }
-        let node = self.inner.shards.node().0;
-        if let Err(error) = self
-            .propose_metadata(MetadataCommand::SetDraining { node, draining: true })
-            .await
-        {
-            tracing::warn!(%error, "failed to announce the drain to other nodes");
-        }
-        let is_alone = self.inner.shards.status().nodes.len() == 1;
-        if !is_alone && let Err(error) = self.inner.shards.transfer_all_leaderships().await {
-            tracing::warn!(%error, "failed to transfer leadership of some shards");
-        }
-        let directory = self.metadata();
-        let elsewhere = directory
-            .nodes
-            .iter()
-            .find(|(id, _)| **id != node && !directory.draining.contains(id));
-        self.inner.subscriptions.drain(elsewhere.map(|(_, url)| url.clone()));
+        self.inner.shards.is_draining()
     }
 }
 

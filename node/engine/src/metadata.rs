@@ -81,6 +81,17 @@ pub struct ClusterMetadata {
     pub placement: Placement,
     /// The recent backup runs. A restored cluster starts with none, because it needs backups of its own.
     pub backups: BackupHistory,
+    /// The operator's settings for load balancing.
+    pub balancer: BalancerSettings,
+}
+
+/// The cluster-wide settings for balancing by load.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BalancerSettings {
+    /// Whether leaders stay where they are and new tenants are placed by count alone.
+    pub disabled: bool,
+    /// The zone whose nodes lead whenever they can.
+    pub preferred_zone: Option<String>,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -117,6 +128,8 @@ pub enum MetadataCommand {
         name: String,
         /// The number of tenant shards. A new tenant is placed on one of `1..=shards`.
         shards: u32,
+        /// The shards to avoid, unless there is no other. The proposer measures them, so that replicas agree.
+        busy: BTreeSet<u32>,
     },
     /// Adds or replaces a token key. Rejected if the tenant is unknown or has too many keys.
     /// A key with a reserved ID is never replaced, so the first write wins.
@@ -226,6 +239,13 @@ pub enum MetadataCommand {
         /// The run's outcome.
         run: BackupRun,
     },
+    /// Updates the balancer's settings. Fields that are `None` stay unchanged.
+    SetBalancer {
+        /// Whether the balancer acts.
+        enabled: Option<bool>,
+        /// The preferred zone for leaders, or an empty string for none.
+        preferred_zone: Option<String>,
+    },
 }
 
 impl MetadataCommand {
@@ -277,7 +297,12 @@ impl ClusterMetadata {
     /// Applies one command to this copy of the metadata. A rejected command changes nothing.
     pub fn apply(&mut self, command: MetadataCommand) -> MetadataReply {
         match command {
-            MetadataCommand::PutTenant { tenant, name, shards } => self.put_tenant(tenant, name, shards),
+            MetadataCommand::PutTenant {
+                tenant,
+                name,
+                shards,
+                busy,
+            } => self.put_tenant(tenant, name, shards, &busy),
             MetadataCommand::PutKey { tenant, key } => self.put_key(tenant, key),
             MetadataCommand::RemoveKey { tenant, kid } => {
                 if self.keys.remove(&(tenant, kid.clone())).is_none() {
@@ -331,6 +356,18 @@ impl ClusterMetadata {
             }
             MetadataCommand::RecordBackup { finished_at_ms, run } => {
                 self.backups.record(finished_at_ms, run);
+                MetadataReply::Done
+            }
+            MetadataCommand::SetBalancer {
+                enabled,
+                preferred_zone,
+            } => {
+                if let Some(enabled) = enabled {
+                    self.balancer.disabled = !enabled;
+                }
+                if let Some(zone) = preferred_zone {
+                    self.balancer.preferred_zone = (!zone.is_empty()).then_some(zone);
+                }
                 MetadataReply::Done
             }
             MetadataCommand::SetZone { node, zone } => {
@@ -413,7 +450,7 @@ impl ClusterMetadata {
         self.accounts.retain_tenants(keep);
     }
 
-    fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32) -> MetadataReply {
+    fn put_tenant(&mut self, tenant: TenantId, name: String, shards: u32, busy: &BTreeSet<u32>) -> MetadataReply {
         if tenant == CLUSTER_KEY_OWNER {
             return MetadataReply::Refused(Rejection::Invalid {
                 what: "tenant".into(),
@@ -438,7 +475,7 @@ impl ClusterMetadata {
         let fewest = held
             .iter()
             .enumerate()
-            .min_by_key(|&(_, count)| count)
+            .min_by_key(|&(at, count)| (busy.contains(&(at as u32 + 1)), count))
             .map_or(0, |(at, _)| at);
         let place = TenantRecord {
             tenant,
@@ -639,6 +676,7 @@ mod tests {
             tenant: TenantId(n),
             name: "t".into(),
             shards: 2,
+            busy: BTreeSet::new(),
         }) {
             MetadataReply::Placed(place) => place.shard,
             other => panic!("{other:?}"),
@@ -648,6 +686,13 @@ mod tests {
             [1, 2, 1]
         );
         assert_eq!(put(&mut directory, 2), 2);
+        directory.apply(MetadataCommand::PutTenant {
+            tenant: TenantId(4),
+            name: "t".into(),
+            shards: 2,
+            busy: BTreeSet::from([2]),
+        });
+        assert_eq!(directory.shard_of(TenantId(4)), Some(ShardId(1)));
     }
 
     #[test]
@@ -678,7 +723,8 @@ mod tests {
         assert!(!grows(MetadataCommand::PutTenant {
             tenant,
             name,
-            shards: 1
+            shards: 1,
+            busy: BTreeSet::new(),
         }));
         let put = |material| MetadataCommand::PutKey {
             tenant,
@@ -698,6 +744,7 @@ mod tests {
             tenant,
             name,
             shards: 1,
+            busy: BTreeSet::new(),
         };
         let mut state = ClusterMetadata::default();
         state.apply(put);
@@ -737,6 +784,7 @@ mod tests {
                 tenant: TenantId(n),
                 name: "t".into(),
                 shards: 1,
+                busy: BTreeSet::new(),
             });
         }
         let key = TenantKey {

@@ -241,11 +241,16 @@ impl Subscriptions {
         }
     }
 
-    /// Asks all connected WebSocket clients to reconnect. If `elsewhere` is given, they are directed to that URL.
-    pub fn drain(&self, elsewhere: Option<String>) {
-        for to in self.inner.followers.lock().drains.values() {
-            // A socket whose inbox is full is closed soon anyway.
-            to.put(Push::Drain(elsewhere.clone()));
+    /// Returns the IDs of this node's client connections on all transports, in no particular order.
+    pub fn sockets(&self) -> Vec<u64> {
+        self.inner.followers.lock().drains.keys().copied().collect()
+    }
+
+    /// Asks one of [`Self::sockets`] to reconnect, to the URL `elsewhere` if it is given. The request is dropped if the
+    /// socket has closed or its inbox is full.
+    pub fn drain(&self, socket: u64, elsewhere: Option<String>) {
+        if let Some(to) = self.inner.followers.lock().drains.get(&socket) {
+            to.put(Push::Drain(elsewhere));
         }
     }
 

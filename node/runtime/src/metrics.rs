@@ -760,6 +760,12 @@ pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }
 
+/// Reports whether the leader balancer is enabled, and the number of transfers in its plan.
+pub fn balancer(enabled: bool, planned_transfers: usize) {
+    gauge!("kaiwa_balancer_enabled").set(f64::from(u8::from(enabled)));
+    gauge!("kaiwa_balancer_planned_transfers").set(planned_transfers as f64);
+}
+
 /// Reports a tenant's search index: its lag in events and time, its numbers of conversations and contacts, and the
 /// progress of a rebuild.
 pub fn index_state(tenant: &str, lag: (u64, Duration), documents: Option<(u64, u64)>, rebuild_percent: Option<u8>) {

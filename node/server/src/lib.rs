@@ -22,6 +22,8 @@
 //! # }
 //! ```
 
+mod drain;
+mod balancer;
 mod features;
 pub mod reload;
 #[cfg(test)]
@@ -73,6 +75,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
+use crate::drain::Drainer;
 use crate::reload::Reloader;
 
 /// How long to retry binding an address that is in use, because the previous process may still be exiting.
@@ -145,7 +148,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         admin_keys,
         keyring: engine.keyring().clone(),
     });
-    let node = node_control(&config, &engine, &reloader);
+    let drainer = Drainer::start(&engine);
+    let node = node_control(&config, &engine, &reloader, drainer.clone());
     features.push(Arc::new(ApiFeature { node }));
     let extensions = install_all(&features).context("the node cannot start")?;
     let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
@@ -193,9 +197,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         }
     }
 
-    tracing::info!("draining before shutdown");
     let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
-    if tokio::time::timeout(drain_limit, drain(&engine)).await.is_err() {
+    if tokio::time::timeout(drain_limit, drainer.shut_down()).await.is_err() {
         tracing::warn!(
             seconds = config.node.drain_timeout_s,
             "the drain timed out; continuing to shut down"
@@ -296,8 +299,8 @@ fn open_archive(config: &NodeConfig) -> Result<(Store, Option<Store>)> {
     Ok((store, previous.transpose()?))
 }
 
-fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) -> NodeControl {
-    let (to_drain, to_measure, reloader) = (engine.clone(), engine.clone(), Arc::clone(reloader));
+fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>, drainer: Drainer) -> NodeControl {
+    let (to_measure, reloader) = (engine.clone(), Arc::clone(reloader));
     NodeControl {
         readiness: health::cached_readiness(engine.clone()),
         metrics: Arc::new(move || {
@@ -305,10 +308,7 @@ fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) 
             to_measure.metadata().backups.report_metrics();
             metrics::render()
         }),
-        drain: Arc::new(move || {
-            let engine = to_drain.clone();
-            tokio::spawn(async move { drain(&engine).await });
-        }),
+        drain: Arc::new(move |action| Box::pin(drainer.clone().handle(action))),
         reload: Arc::new(move |dry_run| reloader.reload(dry_run)),
         shard_count: config.cluster.shard_count,
         archive: Some(engine.archive().clone()),
@@ -412,12 +412,4 @@ async fn wait_for_shutdown(until: StopCondition) {
         () = named(SignalKind::terminate()) => {}
         () = stdin => {}
     }
-}
-
-/// Prepares the node for shutdown by transferring its shard leadership and redirecting its clients to other nodes.
-/// Returns once all client WebSockets have closed.
-async fn drain(engine: &Engine) {
-    metrics::draining(true);
-    engine.drain().await;
-    engine.subscriptions().all_sockets_closed().await;
 }

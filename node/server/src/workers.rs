@@ -33,6 +33,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     workers.spawn_with("placement", engine.clone(), move |engine| {
         placement::run(engine, replace_after)
     });
+    workers.spawn_with("balancer", engine.clone(), crate::balancer::run);
     workers.spawn_with("agent_cache", engine.clone(), agent_cache::run);
     let quotas = QuotaEnforcer::new(config.quotas);
     workers.spawn_with("tenants", (engine.clone(), quotas), |(engine, quotas)| {

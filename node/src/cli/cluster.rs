@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::admin::{Admin, AdminArgs};
 use super::catch_up::call_with_progress;
-use super::{CliError, block_on, print_line, status};
+use super::{CliError, balance, block_on, drain, print_line, status};
 use runtime::config::NodeConfig;
 
 #[derive(Debug, Subcommand)]
@@ -20,6 +20,10 @@ pub(super) enum ClusterCommand {
     Init(InitArgs),
     /// Show the nodes and each replica's role, leader, term, log indexes, replication lag and state digest
     Status(status::StatusArgs),
+    /// Show the load of nodes and shards, and explain the leader balancer's plan.
+    ///
+    /// Without options, this is a dry run that changes nothing.
+    Balance(balance::BalanceArgs),
     /// Set the number of replicas per shard. The cluster then rebalances automatically
     Replicas {
         /// Number of replicas (at least 3), or `all` for a replica on every node
@@ -74,12 +78,11 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Prepare a node for shutdown. The node that receives the request transfers leadership of its shards to other
-    /// nodes and stops serving clients
-    Drain {
-        #[command(flatten)]
-        admin: AdminArgs,
-    },
+    /// Gradually move leadership and clients off the node at `--admin`, and wait until it is safe to stop.
+    ///
+    /// The command fails if stopping the node would leave a shard without a quorum. Interrupting it does not cancel the
+    /// drain.
+    Drain(drain::DrainArgs),
     /// Recover from a permanent loss of quorum by turning a surviving node into a new single-node cluster.
     ///
     /// Stop the node first. Any writes that were not replicated to this node are lost. Afterward, add new nodes with
@@ -170,6 +173,7 @@ async fn rotate_key(admin: &AdminArgs) -> Result<(), CliError> {
 async fn change(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Init(args) => init(&args).await,
+        ClusterCommand::Balance(args) => balance::run(&args).await,
         ClusterCommand::RotateKey { admin } => rotate_key(&admin).await,
         ClusterCommand::AddNode { id, address, admin } => {
             let body = json!({ "id": id, "address": reached_at(&address)?.to_string() });
@@ -213,14 +217,7 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             print_line(&format!("version {} is enabled", switched["version"]));
             Ok(())
         }
-        ClusterCommand::Drain { admin } => {
-            let admin = Admin::new(&admin)?;
-            admin
-                .call(Method::POST, "/v1/admin/node/drain", Some(&json!({})))
-                .await?;
-            print_line(&format!("the node at {} is draining", admin.url()));
-            Ok(())
-        }
+        ClusterCommand::Drain(args) => drain::run(&args).await,
         ClusterCommand::Status(args) => status::run(&args).await,
         ClusterCommand::Certs(args) => certs(&args),
         ClusterCommand::Recover {

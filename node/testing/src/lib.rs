@@ -31,6 +31,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use api::ApiFeature;
+use api::drain::{DrainAction, DrainResponse};
 use api::health::{NodeControl, Readiness};
 use api::router::Routers;
 use async_trait::async_trait;
@@ -40,6 +41,7 @@ use axum::http::{HeaderMap, Request, StatusCode};
 use bytes::Bytes;
 use cluster::backup::BackupError;
 use cluster::error::{InitError, MembershipError};
+use cluster::load::LoadSurvey;
 use cluster::state_machine::{Row, ShardId};
 use cluster::status::{ClusterId, ClusterStatus};
 use cluster::storage::{Eviction, RowStore, RowVersion};
@@ -545,6 +547,10 @@ impl Backend for InMemoryBackend {
         Err(MembershipError::UnknownNode(node))
     }
 
+    async fn survey_load(&self) -> LoadSurvey {
+        LoadSurvey::default()
+    }
+
     async fn transfer_leader(&self, shard: ShardId, _: NodeId) -> Result<(), MembershipError> {
         Err(MembershipError::NoLeader(shard))
     }
@@ -685,7 +691,14 @@ impl TestNode {
                 true => Ok(Vec::new()),
                 false => Err("node.toml: 1 configuration error".to_owned()),
             }),
-            drain: Arc::new(move || switch.store(true, Ordering::Relaxed)),
+            drain: Arc::new(move |action| {
+                match action {
+                    DrainAction::Start(_) => switch.store(true, Ordering::Relaxed),
+                    DrainAction::Cancel => switch.store(false, Ordering::Relaxed),
+                    DrainAction::Inspect => {}
+                }
+                Box::pin(async { Ok(DrainResponse::default()) })
+            }),
             shard_count: 6,
             archive: None,
         };

@@ -149,7 +149,7 @@ test.describe("three nodes", () => {
     const originals = [...cluster.nodes];
     const joined = await cluster.addNode();
     for (const node of originals) {
-      await cluster.adminOf(node).post("/v1/admin/node/drain");
+      await cluster.adminOf(node).post("/v1/admin/node/drain", { delay_s: 0, period_s: 0, force: true });
       await waitFor(`the pages to leave node ${node.id}`, async () => (await connections(node)) === 0);
     }
     await expect.poll(() => connections(joined)).toBe(2);

@@ -1,28 +1,20 @@
-//! Spreads shard leadership evenly across nodes. Without this, the last node to restart would lead no shards.
-//!
-//! The nodes ask each other which shards they lead. Once no leader has changed for a while, the node that leads the
-//! most shards transfers one to the voter that leads the fewest. It does so only if that improves the balance. The
-//! waiting period then starts again.
+//! Collects the load of all shards and transfers leadership safely. The application decides which leaders to move.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::placement::led;
 use crate::limits::SLOW_FLUSH;
-use crate::raft::frames::{FlushesResponse, LedShard, kind};
+use crate::load::{LoadSurvey, ReplicaReport, UnfitToLead};
+use crate::raft::frames::{FlushesResponse, kind};
 use crate::shard::{Replica, TransferReason};
-use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
+use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT, Shards};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long every shard must keep the same leader before leadership is rebalanced. This avoids transfers during a
-/// rolling restart.
-const STABLE_FOR: Duration = Duration::from_secs(30);
 /// After a node steps down as a shard's leader because its disk is slow, rebalancing does not make it the leader again
 /// for this long. The period is long because the disk may be slow only under a leader's load.
 const SLOW_DISK_EXCLUSION: Duration = Duration::from_secs(600);
@@ -30,60 +22,115 @@ const SLOW_DISK_EXCLUSION: Duration = Duration::from_secs(600);
 const LAG_MAX: Duration = Duration::from_millis(250);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Periodically checks whether this node leads the most shards, and if so transfers leadership of one to a less busy
-/// node.
-pub(crate) async fn watch(inner: Arc<Inner>) {
-    let mut known = None;
-    let mut since = Instant::now();
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        let held = inner.all_hosted().await;
-        let is_whole = inner
-            .identity
-            .get()
-            .is_some_and(|known| known.nodes.len() == held.len());
-        let now = Some(led(&held)).filter(|_| is_whole);
-        if known != now {
-            (known, since) = (now, Instant::now());
-            continue;
-        }
-        let Some(led) = known.as_ref().filter(|_| since.elapsed() >= STABLE_FOR) else {
-            continue;
+impl Shards {
+    /// Asks every node for the load of its replicas and their fitness to lead. Waits at most a second.
+    pub async fn survey_load(&self) -> LoadSurvey {
+        let inner = &self.inner;
+        let Some(known) = inner.identity.get() else {
+            return LoadSurvey::default();
         };
-        if let Some((shard, from, to)) = next_transfer(led)
-            && from == inner.node
-            && let Some(replica) = inner.replica(shard)
-            && inner.may_lead(to, &replica).await
-            // Rebalancing can wait for a later round, so it never interrupts a side effect.
-            && let Some(_handover) = replica.handover.begin().await
-        {
-            tracing::info!(%shard, %to, "transferring leadership to a node that leads fewer shards");
-            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-            replica
-                .transfer_leadership(to, TransferReason::Rebalance, deadline)
-                .await;
+        let asked = known.nodes.into_keys().map(|node| async move {
+            let reports = match node == inner.node {
+                true => Some(inner.load_reports()),
+                false => inner.ask_peer(node, ShardId(0), kind::LOAD, &(), RPC_TIMEOUT).await,
+            };
+            (node, reports)
+        });
+        let mut survey = LoadSurvey {
+            shards: known.shards,
+            ..LoadSurvey::default()
+        };
+        for (node, reports) in join_all(asked).await {
+            match reports {
+                Some(reports) => _ = survey.nodes.insert(node, reports),
+                None => _ = survey.unreachable.insert(node),
+            }
         }
+        survey
     }
-}
 
-/// Returns the next leadership transfer as `(shard, from, to)`, or `None` if leadership is evenly distributed.
-///
-/// The shard moves from the node that leads the most shards to a voter that leads at least two fewer. Ties go to the
-/// lowest IDs.
-fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId, NodeId, NodeId)> {
-    let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for (leader, _) in led.values() {
-        *leads.entry(*leader).or_default() += 1;
+    /// Returns each shard's recent commands per second, or 0 if no replica responds. Other nodes are asked only if this
+    /// node lacks a replica.
+    pub async fn shard_loads(&self) -> BTreeMap<ShardId, u64> {
+        let replicas = self.inner.replicas();
+        if replicas.len() == self.all_shards().len() {
+            return replicas.iter().map(|replica| (replica.shard, replica.load())).collect();
+        }
+        drop(replicas);
+        let survey = self.survey_load().await;
+        let load = |shard: ShardId| survey.replicas(shard).map(|(_, report)| report.load).max();
+        survey
+            .shards
+            .iter()
+            .map(|&shard| (shard, load(shard).unwrap_or(0)))
+            .collect()
     }
-    let leads = |node: &NodeId| leads.get(node).copied().unwrap_or_default();
-    let moves = led.iter().flat_map(|(shard, (from, members))| {
-        let others = members.voters.iter().filter(|to| leads(from) >= leads(to) + 2);
-        others.map(|to| (*shard, *from, *to))
-    });
-    moves.min_by_key(|(shard, from, to)| (Reverse(leads(from)), *from, leads(to), *shard, *to))
+
+    /// Transfers the leadership of `shard` from this node to the voter `to`, if that is harmless right now.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if this node does not lead the shard, `to` is lagging or unfit to lead, a side effect is in
+    /// progress, or the transfer times out.
+    pub async fn rebalance_leader(&self, shard: ShardId, to: NodeId) -> Result<(), &'static str> {
+        let inner = &self.inner;
+        let replica = inner.replica(shard).ok_or("this node has no replica")?;
+        if !inner.may_lead(to, &replica).await {
+            return Err("the target is lagging or unfit to lead");
+        }
+        // Rebalancing can wait for a later round, so it never interrupts a side effect.
+        let _handover = replica.handover.begin().await.ok_or("a side effect is in progress")?;
+        // That wait can take seconds, in which the target may have started to drain.
+        let answer: Option<FlushesResponse> = inner.ask_peer(to, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
+        if !answer.is_some_and(is_fit_to_lead) || !inner.leads(&replica) {
+            return Err("the leader or the target changed its state");
+        }
+        let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+        if !replica
+            .transfer_leadership(to, TransferReason::Rebalance, deadline)
+            .await
+        {
+            return Err("the target did not take over in time");
+        }
+        *replica.rebalanced_at.lock() = Some(Instant::now());
+        Ok(())
+    }
 }
 
 impl Inner {
+    /// Returns this node's part of a [`LoadSurvey`].
+    pub(crate) fn load_reports(&self) -> BTreeMap<ShardId, ReplicaReport> {
+        let reports = self.replicas().into_iter().map(|replica| {
+            let term = replica.leadership.borrow().term;
+            let applied_at_ms = replica.mark.borrow().at_ms;
+            let rebalanced_at = *replica.rebalanced_at.lock();
+            let report = ReplicaReport {
+                leader_term: self.leads(&replica).then_some(term),
+                voters: replica.voter_sets().into_iter().flatten().collect(),
+                load: replica.load(),
+                applied_at_ms,
+                unfit: self.unfit_to_lead(replica.shard),
+                rebalanced_ms_ago: rebalanced_at.map(|at| at.elapsed().as_millis() as u64),
+            };
+            (replica.shard, report)
+        });
+        reports.collect()
+    }
+
+    fn unfit_to_lead(&self, shard: ShardId) -> Option<UnfitToLead> {
+        if self.leaves.load(Ordering::Relaxed) {
+            Some(UnfitToLead::Draining)
+        } else if self.disk_low.load(Ordering::Relaxed) {
+            Some(UnfitToLead::LowDisk)
+        } else if self.clock.is_skewed() {
+            Some(UnfitToLead::ClockSkew)
+        } else if self.flushes(shard).is_some_and(is_fit_to_lead) {
+            None
+        } else {
+            Some(UnfitToLead::SlowDisk)
+        }
+    }
+
     /// Returns whether `node` responds, has caught up and is fit to lead the shard of `replica`.
     async fn may_lead(&self, node: NodeId, replica: &Replica) -> bool {
         let (shard, applied) = (replica.shard, replica.mark.borrow().index);
@@ -107,23 +154,7 @@ fn is_fit_to_lead(answer: FlushesResponse) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
-
-    /// Returns the shard whose leadership node `own` would transfer, and the target node. The cluster has three voters,
-    /// and `leaders[i]` leads shard `i`.
-    fn handed(own: u64, leaders: &[u64]) -> Option<(u32, u64)> {
-        let led = |leader: &u64| {
-            let voters = [1, 2, 3].map(NodeId).into();
-            let (term, learners) = (1, BTreeSet::new());
-            (NodeId(*leader), LedShard { term, voters, learners })
-        };
-        let all = (0..).map(ShardId).zip(leaders.iter().map(led)).collect();
-        next_transfer(&all)
-            .filter(|(_, from, _)| from.0 == own)
-            .map(|(shard, _, to)| (shard.0, to.0))
-    }
 
     #[test]
     fn slow_disk_step_down_excludes_a_node_only_for_a_while() {
@@ -139,18 +170,5 @@ mod tests {
         assert!(!is_fit(5, Some(599_999)));
         assert!(is_fit(5, Some(600_000)));
         assert!(!is_fit(300, Some(600_000)), "the disk is still slow");
-    }
-
-    #[test]
-    fn busiest_leader_transfers_until_balanced() {
-        assert_eq!(handed(2, &[2, 2, 2, 2, 2]), Some((0, 1)));
-        assert_eq!(handed(2, &[1, 2, 2, 2, 2]), Some((1, 3)));
-        assert_eq!(handed(2, &[1, 3, 2, 2, 2]), Some((2, 1)));
-        assert_eq!(handed(2, &[1, 3, 1, 2, 2]), None);
-        assert_eq!(handed(1, &[2, 2, 2, 2, 2]), None, "only node 2 makes this transfer");
-        assert_eq!(
-            (handed(1, &[1, 1, 2, 2]), handed(2, &[1, 1, 2, 2])),
-            (Some((0, 3)), None)
-        );
     }
 }

@@ -208,7 +208,7 @@ pub struct TenantBody {
 
 /// Creates or renames a tenant.
 ///
-/// A new tenant is placed on the shard with the fewest tenants. The request is idempotent.
+/// A new tenant is placed on the shard with the fewest tenants, avoiding busy shards. The request is idempotent.
 ///
 /// # Errors
 /// Returns `invalid` if the name is empty or longer than 64 bytes.

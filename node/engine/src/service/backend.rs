@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::backup::BackupError;
 use cluster::error::{InitError, MembershipError};
+use cluster::load::LoadSurvey;
 use cluster::state_machine::ShardId;
 use cluster::status::{ClusterId, ClusterStatus};
 use cluster::transport::{NodeId, PeerAddress};
@@ -113,6 +114,8 @@ pub trait Backend: CommandExecutor {
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
     /// Returns this node's view of the cluster's members and shards.
     fn status(&self) -> ClusterStatus;
+    /// Asks every node for the load of its replicas. Waits at most a second.
+    async fn survey_load(&self) -> LoadSurvey;
     /// Returns a possibly stale copy of a conversation from the local replica, or `None` if it is not available
     /// locally.
     fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
@@ -288,6 +291,10 @@ impl Backend for Engine {
 
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError> {
         self.shards().transfer_leader(shard, to).await
+    }
+
+    async fn survey_load(&self) -> LoadSurvey {
+        self.shards().survey_load().await
     }
 
     async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {

@@ -672,6 +672,15 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_raft_leadership_transfers_total",
         "Leadership transfers from this node, by reason: requested, drain, low_disk, slow_disk, clock_skew, diverged, rebalance.",
     ),
+    expiring_gauge(
+        "kaiwa_raft_command_rate",
+        "Commands per second in the shard, averaged over about 30 seconds. The balancer uses it as the shard's load.",
+    ),
+    gauge("kaiwa_balancer_enabled", "1 if the leader balancer is enabled."),
+    gauge(
+        "kaiwa_balancer_planned_transfers",
+        "Leadership transfers in the balancer's plan, at most 16. A disabled balancer still plans.",
+    ),
     expiring_gauge("kaiwa_raft_voters", "Voting members of the shard."),
     expiring_gauge("kaiwa_raft_learners", "Non-voting members of the shard."),
     expiring_gauge(

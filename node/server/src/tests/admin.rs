@@ -330,6 +330,11 @@ async fn cluster_and_node_routes_validate_and_forward_requests() {
     assert!(!rig.drained.load(Ordering::Relaxed));
     assert_eq!(rig.admin("POST", "/v1/admin/node/drain", None).await.status, 202);
     assert!(rig.drained.load(Ordering::Relaxed));
+    assert_eq!(rig.admin("DELETE", "/v1/admin/node/drain", None).await.status, 200);
+    let too_long = Some(json!({"period_s": 1_801}));
+    let got = rig.admin("POST", "/v1/admin/node/drain", too_long).await;
+    assert_eq!(got.problem(), (422, "invalid_value"));
+    assert!(!rig.drained.load(Ordering::Relaxed));
     let reload = async |body| rig.admin("POST", "/v1/admin/node/reload", Some(body)).await;
     assert_eq!(reload(json!({ "dry_run": true })).await.json, json!({ "changes": [] }));
     assert_eq!(reload(json!({})).await.json["code"], "invalid_configuration");

@@ -88,6 +88,7 @@ async fn deletion_needs_the_name_and_retires_the_id() {
         tenant: OWN_TENANT,
         name: "again".to_owned(),
         shards: 1,
+        busy: Default::default(),
     };
     assert!(matches!(metadata.apply(recreate), MetadataReply::Refused(_)));
 

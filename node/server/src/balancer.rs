@@ -1,0 +1,59 @@
+//! The worker that carries out the plan of [`api::balancer`].
+//!
+//! Every node plans, and acts only if the first transfer is its own. There is no coordinator to fail over.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use api::balancer::plan;
+use cluster::load::LoadSurvey;
+use cluster::state_machine::ShardId;
+use cluster::transport::NodeId;
+use engine::Engine;
+use tokio::time::Instant;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long all nodes must respond, and all shards keep their leaders and voters, before a transfer. This spaces the
+/// transfers and avoids them during a rolling restart.
+const STABLE_FOR: Duration = Duration::from_secs(30);
+
+/// Balances shard leaders until the future is dropped.
+pub(crate) async fn run(engine: Engine) {
+    let (mut known, mut since) = (Vec::new(), Instant::now());
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let survey = engine.shards().survey_load().await;
+        let metadata = engine.metadata();
+        let planned = plan(&survey, &metadata);
+        runtime::metrics::balancer(planned.enabled, planned.transfers.len());
+        let current = leaderships(&survey);
+        if known != current {
+            (known, since) = (current, Instant::now());
+        }
+        if let Some(next) = planned.transfers.first()
+            && planned.enabled
+            && next.from == engine.shards().node().0
+            && since.elapsed() >= STABLE_FOR
+            // This node may not have applied the off switch yet.
+            && engine.refresh_metadata().await.is_ok()
+            && engine.metadata().balancer == metadata.balancer
+        {
+            let (shard, to) = (ShardId(next.shard), NodeId(next.to));
+            match engine.shards().rebalance_leader(shard, to).await {
+                Ok(()) => tracing::info!(%shard, %to, why = %next.explanation, "the balancer transferred leadership"),
+                Err(why) => tracing::info!(%shard, %to, why, "the balancer postponed a transfer"),
+            }
+        }
+    }
+}
+
+/// Returns each shard's leader, term and voters, or nothing while a node is unreachable.
+fn leaderships(survey: &LoadSurvey) -> Vec<(NodeId, Option<u64>, BTreeSet<NodeId>)> {
+    if !survey.unreachable.is_empty() {
+        return Vec::new();
+    }
+    let leaders = survey.shards.iter().filter_map(|shard| survey.leader(*shard));
+    leaders
+        .map(|(node, report)| (node, report.leader_term, report.voters.clone()))
+        .collect()
+}

@@ -297,7 +297,8 @@ test("an import links files, translations and images, and reports what it left o
   for (const [path, content] of Object.entries({
     "orders/returns.md":
       "# Returns\n\nSee\n[`fees`](../fees.md#eu) or [this](gone.md).\n\n![Label](../img/a%20b.svg) ![Box](box.png)\n\n:::tip\nBe quick.\n:::",
-    "orders/returns.ja.md": '# 返品\n\n{{< hint >}}\n[料金]({{< relref "fees" >}}) <b style="color: red">無料</b>\n{{< /hint >}}',
+    "orders/returns.ja.md":
+      '# 返品\n\n{{< hint >}}\n[料金]({{< relref "fees" >}}) <b style="color: red">無料</b>\n{{< /hint >}}',
     "fees.md": "---\ntitle: Fees\ndraft: true\n---\n{{< table >}}",
     "limits.md": "---\ninternal: true\n---\n45 days",
     "broken.md": "---\ntitle: [\n---\nText",
@@ -331,13 +332,7 @@ test("an import links files, translations and images, and reports what it left o
   await expect(page.getByText("already exists")).toHaveCount(4);
 });
 
-test("the READMEs of npm packages keep their text through an import", async ({
-  ada,
-  mia,
-  open,
-  directory,
-  page,
-}) => {
+test("the READMEs of npm packages keep their text through an import", async ({ ada, mia, open, directory, page }) => {
   const names = ["idb-keyval", "libphonenumber-js", "marked", "uplot", "ws", "yaml"];
   for (const name of names) cpSync(`${REPOSITORY}/node/web/node_modules/${name}/README.md`, `${directory}/${name}.md`);
   await importFolder(await open(ada, "/knowledge/import", { account: true }), directory);

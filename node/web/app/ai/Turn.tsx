@@ -182,7 +182,9 @@ export function Steps({ turn }: { turn: Turn }) {
         {handoff && (
           <Item icon={UserRound} title={t("ai.handoff", { reason: handoff.reason })}>
             {handoff.summary && <p>{handoff.summary}</p>}
-            {["error", "limit"].includes(handoff.reason) && <p className={styles.error}>{withQuotes(handoff.detail)}</p>}
+            {["error", "limit"].includes(handoff.reason) && (
+              <p className={styles.error}>{withQuotes(handoff.detail)}</p>
+            )}
           </Item>
         )}
       </ol>

@@ -18,6 +18,7 @@ export const LAZY_CATALOGS = {
   contactImport: { en: () => import("./en/contactImport.json"), ja: () => import("./ja/contactImport.json") },
   demoCluster: { en: () => import("./en/demoCluster.json"), ja: () => import("./ja/demoCluster.json") },
   email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
+  explanation: { en: () => import("./en/explanation.json"), ja: () => import("./ja/explanation.json") },
   interactive: { en: () => import("./en/interactive.json"), ja: () => import("./ja/interactive.json") },
   settings: { en: () => import("./en/settings.json"), ja: () => import("./ja/settings.json") },
   schema: { en: () => import("./en/schema.json"), ja: () => import("./ja/schema.json") },

@@ -23,7 +23,7 @@ import styles from "./Inbox.module.css";
 import { ROOM_FOR, useLayout } from "./layout";
 
 const ConversationPane = lazyPage(() => import("@/conversation/ConversationPane"), "ConversationPane");
-const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "insights"), "SidePanel");
+const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "explanation", "insights"), "SidePanel");
 
 /** Loads the code of a conversation at the user's first input, so that it delays neither the list nor the first click. */
 function preloadOnInput() {

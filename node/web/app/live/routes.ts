@@ -1,10 +1,10 @@
 import { createRoute } from "@tanstack/react-router";
-import { loadCatalog } from "@/i18n";
+import { withCatalogs } from "@/i18n";
 import { readParams } from "@/inbox/filters/filter";
 import { lazyPage } from "@/shell/lazyPage";
 import { appRoute } from "@/shell/routes";
 
-const load = async () => (await Promise.all([import("./pages"), loadCatalog("live")]))[0];
+const load = () => withCatalogs(import("./pages"), "live", "explanation");
 const getParentRoute = () => appRoute;
 
 export const liveRoutes = [

@@ -20,7 +20,7 @@ function Steps({ conversation }: { conversation: Conversation }) {
   });
   if (!data)
     return error ? (
-      <ErrorState compact title={t("panel.routing.error")} error={error} onRetry={refetch} />
+      <ErrorState compact title={t("explanation.routing.error")} error={error} onRetry={refetch} />
     ) : (
       <Skeleton height={48} />
     );
@@ -42,7 +42,7 @@ function Steps({ conversation }: { conversation: Conversation }) {
 
 export function Routing({ conversation }: { conversation: Conversation }) {
   return (
-    <Section title={t("panel.routing.title")} collapsible defaultExpanded={false}>
+    <Section title={t("explanation.routing.title")} collapsible defaultExpanded={false}>
       <Steps conversation={conversation} />
     </Section>
   );

@@ -1,6 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
+import { loadCatalog } from "@/i18n";
 import { explain } from "./explanation";
+
+await loadCatalog("explanation");
 
 const names = { agentName: String, queueName: String };
 const decided: Schemas["Decision"] = {

@@ -16,16 +16,16 @@ interface Names {
 /** Describes the agents whom one eligibility filter excluded. */
 export function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): string {
   const [kind, ...argument] = predicate.split(":");
-  const key = `panel.excluded.${kind}`;
+  const key = `explanation.excluded.${kind}`;
   return isMessageKey(key)
     ? t(key, { count, name: humanize(argument.join(":")) })
-    : t("panel.excluded.attribute", { count, name: humanize(predicate) });
+    : t("explanation.excluded.attribute", { count, name: humanize(predicate) });
 }
 
 /** Translates a reason. A code from a newer server is shown as it is. */
 function factor({ code, value }: Schemas["DecisionFactor"]): string {
-  const key = `panel.factor.${code}`;
-  return isMessageKey(key) ? t(key, { value: value ?? "" }) : t("panel.factor.other", { value: humanize(code) });
+  const key = `explanation.factor.${code}`;
+  return isMessageKey(key) ? t(key, { value: value ?? "" }) : t("explanation.factor.other", { value: humanize(code) });
 }
 
 /** Describes how a conversation reached its queue, and then why it is waiting or how its agent was chosen. */
@@ -37,29 +37,34 @@ export function explain(
   const { rule, queue, phase, relaxed } = conversation;
   const steps: Step[] = [];
   const add = (text: string, details: string[] = []) => steps.push({ text, details });
-  if (rule) add(t("panel.routing.rule", { rule }));
+  if (rule) add(t("explanation.routing.rule", { rule }));
   if (queue)
-    add(t("panel.routing.queue", { queue: names.queueName(queue) }), relaxed ? [t("panel.routing.relaxed")] : []);
+    add(
+      t("explanation.routing.queue", { queue: names.queueName(queue) }),
+      relaxed ? [t("explanation.routing.relaxed")] : [],
+    );
 
   const agent = decided?.best[0]?.agent;
   if (phase === "waiting") {
     add(
-      position ? t("panel.routing.position", { position }) : t("panel.routing.waiting"),
-      removed.length > 0 ? removed.map(exclusion) : [t("panel.routing.pick")],
+      position ? t("explanation.routing.position", { position }) : t("explanation.routing.waiting"),
+      removed.length > 0 ? removed.map(exclusion) : [t("explanation.routing.pick")],
     );
   } else if (decided && agent) {
     if (decided.considered > 0)
-      add(t("panel.routing.considered", { count: decided.considered }), decided.removed.map(exclusion));
+      add(t("explanation.routing.considered", { count: decided.considered }), decided.removed.map(exclusion));
     // Any candidate can win an offer that goes to several agents at once.
     const chosen =
       decided.best.find((candidate) => candidate.agent === (conversation.agent ?? conversation.assignee))?.agent ??
       agent;
     add(
-      t(phase === "offered" ? "panel.routing.offered" : "panel.routing.assigned", { name: names.agentName(chosen) }),
+      t(phase === "offered" ? "explanation.routing.offered" : "explanation.routing.assigned", {
+        name: names.agentName(chosen),
+      }),
       decided.factors.map(factor),
     );
   } else {
-    add(t("panel.routing.undecided"));
+    add(t("explanation.routing.undecided"));
   }
   return steps;
 }

@@ -321,7 +321,7 @@ impl Socket {
         let allowance = settings.rates.of(&caller.identity);
         let mut offences = 0;
         let mut leave_at: Option<Instant> = None;
-        (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + settings.idle / 3);
+        (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + self.silence() / 3);
         // Infrequent, because a check can cost a query and commands are checked anyway.
         let block_list_interval = settings.idle / 2;
         let mut block_list_at = now + block_list_interval;

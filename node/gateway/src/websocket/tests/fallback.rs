@@ -189,6 +189,15 @@ async fn an_open_stream_does_not_replace_heartbeats() {
 }
 
 #[tokio::test]
+async fn a_client_that_has_sent_nothing_gets_a_ping_before_it_times_out() {
+    let world = World::new(1);
+    let mut ann = Http::open(serve(&world, 1, GatewaySettings::default()).await, "customer:ann").await;
+    ann.poll_until(|ann| !ann.all("ping", "v").is_empty() || !ann.closed.is_null())
+        .await;
+    assert_eq!(ann.closed, Value::Null);
+}
+
+#[tokio::test]
 async fn a_draining_node_redirects_and_closes() {
     let world = World::new(1);
     let mut ann = Http::open(serve(&world, 1, GatewaySettings::default()).await, "customer:ann").await;

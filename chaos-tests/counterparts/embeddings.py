@@ -109,7 +109,10 @@ def main():
         hit = shop.expect("How do I remove limescale?", "manual")
         assert hit["confident"] and "citric acid" in hit["passage"], hit
 
-        examples = {"billing": ["I was charged twice", "Send me an invoice"], "delivery": ["My parcel is late", "Track my order"]}
+        examples = {
+            "billing": ["I was charged twice", "Send me an invoice", "The amount is wrong", "Why did I pay extra?", "Update my card"],
+            "delivery": ["My parcel is late", "Track my order", "When will it be delivered?", "My shipment never came", "Where is my box?"],
+        }
         for text, label in {"The package still hasn't arrived": "delivery", "You billed me two times": "billing", "Are you hiring?": None}.items():
             intent = shop.node.ask("POST", f"{shop.path}/intents/try", {"examples": examples, "text": text})["intent"]
             assert (intent["label"] if intent and intent["confident"] else None) == label, (text, intent)

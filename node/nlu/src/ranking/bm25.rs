@@ -10,6 +10,9 @@ use super::document::Document;
 /// The customary parameters for the saturation of term frequency and for length normalization.
 const K1: f32 = 1.2;
 const B: f32 = 0.75;
+/// The greatest length that counts, as a multiple of the mean. Otherwise, a match in a manual among short articles would
+/// score almost nothing (Lv and Zhai, "When Documents Are Very Long, BM25 Fails!", 2011).
+const RELATIVE_LENGTH_MAX: f32 = 2.0;
 /// The weight of a term that matches only approximately.
 const FUZZY_WEIGHT: f32 = 0.7;
 /// The weight from which a term is about the subject, unlike a function word or a particle.
@@ -37,7 +40,7 @@ impl Bm25 {
         let mean_length = documents.iter().map(|(_, document)| length(document)).sum::<f32>() / documents.len() as f32;
         let mut postings = HashMap::<&str, Postings>::new();
         for (entry, document) in documents {
-            let damping = K1 * (1.0 - B + B * length(document) / mean_length);
+            let damping = K1 * (1.0 - B + B * (length(document) / mean_length).min(RELATIVE_LENGTH_MAX));
             for (term, count) in &document.term_counts {
                 postings
                     .entry(term.as_str())

@@ -127,6 +127,15 @@ fn the_excerpt_of_a_long_article_has_the_matching_sentence() {
 }
 
 #[test]
+fn a_long_article_among_short_ones_can_be_the_answer() {
+    let manual = "The tank holds two liters. ".repeat(200) + "Remove limescale with citric acid.";
+    let mut entries = Vec::from_iter((0..20).map(|group| entry(group, "en", "Shipping", "We ship on weekdays.")));
+    entries.push(entry(20, "en", "Manual", &manual));
+    let query = Query::new("How do I remove limescale?", "en");
+    assert_eq!(answer(&Index::new(entries), &query), Some(20));
+}
+
+#[test]
 fn a_cosine_counts_only_above_the_models_baseline() {
     for (baseline, expected) in [(0.0_f32, Some(0)), (0.75, None)] {
         let index = Index::new(vec![entry(0, "en", "Refunds", "")]);

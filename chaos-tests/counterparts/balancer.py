@@ -29,7 +29,7 @@ def write(cluster, token, stop):
     total = 0
     while not stop.is_set():
         sent = ["0"]
-        started = cluster.ask("POST", "/v1/conversations", {"channel": "email", "message": {"text": "0"}}, token)
+        started = cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "message": {"text": "0"}}, token)
         path = f"/v1/conversations/{started['receipt']['conversation']}"
         # The transcript must fit in one page.
         while len(sent) < 400 and not stop.is_set():

@@ -12,7 +12,6 @@ import threading
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -50,14 +49,17 @@ class LongPolling:
         return [json.load(self.receive("application/json"))]
 
     def read(self):
-        with suppress(Exception):
+        try:
             while not self.closed:
                 for batch in self.batches():
                     self.frames += batch["frames"]
                     self.cursor, self.closed = batch["cursor"], bool(batch.get("closed"))
                     if any(frame["type"] == "ping" for frame in batch["frames"]):
                         self.send({"type": "pong"})
-        self.closed = True
+        except urllib.error.HTTPError as error:
+            self.frames.append({"type": "error", "detail": error.read()})
+        finally:
+            self.closed = True
 
 
 class EventStream(LongPolling):
@@ -71,7 +73,8 @@ def frames(link, *types):
 
 def obey(link, token):
     """Waits for `drain`, checks that the node still answers, and reconnects. Returns when it was asked, the port and the new link."""
-    (frame,) = until("the client is asked to reconnect", lambda: frames(link, "drain"), 60)
+    (frame,) = until("the client is asked to reconnect", lambda: frames(link, "drain") or link.closed and [None], 60)
+    assert frame, f"{type(link).__name__} closed without `drain`: {link.frames}"
     asked, port = time.monotonic(), urlsplit(frame["url"]).port
     link.send({"type": "ping"})
     until("the draining node answers", lambda: frames(link, "pong"), 5)

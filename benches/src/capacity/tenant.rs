@@ -48,7 +48,7 @@ impl TestTenant {
 
     /// Returns the tenant's email address. Its reserved domain (RFC 2606) cannot capture another tenant's email.
     pub(super) fn mailbox(&self) -> String {
-        format!("support@t{:x}.invalid", self.id.0)
+        format!("support@t{:x}.invalid", { self.id.0 })
     }
 
     fn path(&self) -> String {

@@ -47,7 +47,7 @@ async def scripted_model(request):
     tool, _, order = context["conversation"][-1]["text"].partition(" ")
     step = {"action": "call", "name": tool, "with": {"order": order}}
     for source in context.get("sources", []):
-        step = {"action": "answer", "sources": [source["id"]], "text": source["content"]}
+        step = {"action": "answer", "sources": [source["id"]], "text": source["content"].strip("{}")}
     return JSONResponse({"choices": [{"message": {"content": json.dumps({"step": step})}}]})
 
 

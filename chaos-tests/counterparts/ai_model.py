@@ -7,17 +7,21 @@ The model is far too small for real use, so this checks the protocol and the ser
 quality of the replies. See model.py and ai_agent.py for the requirements.
 """
 
+import os
 import sys
 
 from ai_agent import TOKEN, Chat, Shop
 from cluster import tolerate_overload, until
-from model import MODEL, Llama
+from model import Llama
 from story import run
+
+# The 360M model did not call the tool.
+MODEL = os.environ.get("MODEL", "HuggingFaceTB/SmolLM2-1.7B-Instruct")
 
 
 class Services:
     def __init__(self, folder):
-        self.llama, self.shop = Llama(folder), Shop(folder)
+        self.llama, self.shop = Llama(folder, MODEL), Shop(folder)
 
     def start(self, cluster):
         self.llama.start(cluster)
@@ -58,7 +62,7 @@ text = {{ en = "You can return an unused item within 45 days." }}
 name = "helper"
 llm_provider = "local"
 tools = ["order_status"]
-instructions = '''For example, for "Where is my order B5?", respond {{"step": {{"action":"call","name":"order_status","with":{{"order":"B5"}}}}}}'''
+instructions = "Call order_status only if the customer gives an order number. Hand off questions on other subjects."
 deadline = "10m"
 [[bot]]
 name = "helper"

@@ -32,7 +32,7 @@ MESSAGES = [
 ]
 
 
-def convert(to):
+def convert(model, to):
     """Downloads the model's weights and writes them to the path `to` in GGUF format.
 
     llama.cpp's own converter requires PyTorch, which is many times larger than the model.
@@ -41,7 +41,7 @@ def convert(to):
     import numpy
     from huggingface_hub import hf_hub_download
 
-    config, words, chat = (json.loads(Path(hf_hub_download(MODEL, f"{name}.json")).read_text()) for name in ("config", "tokenizer", "tokenizer_config"))
+    config, words, chat = (json.loads(Path(hf_hub_download(model, f"{name}.json")).read_text()) for name in ("config", "tokenizer", "tokenizer_config"))
     out = gguf.GGUFWriter(to, "llama")
     out.add_context_length(config["max_position_embeddings"])
     out.add_embedding_length(config["hidden_size"])
@@ -60,7 +60,7 @@ def convert(to):
     out.add_bos_token_id(config["bos_token_id"])
     out.add_eos_token_id(config["eos_token_id"])
     out.add_chat_template(chat["chat_template"])
-    file = numpy.memmap(hf_hub_download(MODEL, "model.safetensors"), mode="r")
+    file = numpy.memmap(hf_hub_download(model, "model.safetensors"), mode="r")
     start = 8 + int(file[:8].view("<u8")[0])
     tensors = json.loads(bytes(file[8:start]))
     tensors.pop("__metadata__", None)
@@ -82,13 +82,13 @@ def convert(to):
 
 
 class Llama:
-    def __init__(self, folder):
-        self.folder, self.process = folder, None
+    def __init__(self, folder, model=MODEL):
+        self.folder, self.model, self.process = folder, model, None
 
     def start(self, cluster):
-        file = cluster.nodes[0].kaiwa.parent / f"{MODEL.split('/')[-1]}.gguf"
+        file = cluster.nodes[0].kaiwa.parent / f"{self.model.split('/')[-1]}.gguf"
         if not file.exists():
-            convert(self.folder / "model.gguf")
+            convert(self.model, self.folder / "model.gguf")
             shutil.move(self.folder / "model.gguf", file)
         (self.port,) = free_ports(1)
         with open(self.folder / "llama.log", "w") as log:

@@ -63,7 +63,7 @@ pub(crate) enum Suite {
     Channels,
     /// Test the integrations with an online shop and a language model. Downloads about 1 GB
     Integrations,
-    /// Test article search and the AI agent with real models. Downloads about 1 GB
+    /// Test article search and the AI agent with real models. Downloads about 4 GB
     Ai,
     /// Test recovery from power loss, S3 storage, encryption with `age` and virus scanning with ClamAV
     Storage,

@@ -22,8 +22,8 @@
 //! # }
 //! ```
 
-mod drain;
 mod balancer;
+mod drain;
 mod features;
 pub mod reload;
 #[cfg(test)]

@@ -375,6 +375,10 @@ impl<'a> Reasoner<'a> {
             return Err(Stop::Refused("an answer needs text and a source".to_owned()));
         }
         let cited = Vec::from_iter(sources.iter().filter(|source| ids.contains(&source.id)));
+        // Small models paste a tool's whole result. An article may quote JSON on purpose.
+        if text.contains("{\"") && cited.iter().any(|source| source.article.is_none()) {
+            return Err(Stop::Refused("an answer must be sentences, not JSON".to_owned()));
+        }
         self.check_grounding(text, cited.iter().flat_map(|source| [&source.title, &source.content]))?;
         self.turn.citations = cited.iter().filter_map(|source| source.article.clone()).collect();
         self.finish(AiOutcome::Answer, text)

@@ -106,6 +106,17 @@ async fn an_answer_that_confirms_the_customers_figure_can_be_corrected() {
 }
 
 #[tokio::test]
+async fn a_raw_tool_result_is_not_an_answer() {
+    let f = Fixture::new(json!({})).await;
+    let steps = [
+        call("status", "A1"),
+        answer("tool:status:1", r#"{"status":"shipped""#),
+        answer("tool:status:1", "It has shipped."),
+    ];
+    assert_eq!(f.say("Where is A1?", &steps).await["reply"], "It has shipped.");
+}
+
+#[tokio::test]
 async fn a_lookup_does_not_turn_an_invented_link_into_a_source() {
     let f = Fixture::new(json!({})).await;
     let steps = [

@@ -128,7 +128,7 @@ fn the_excerpt_of_a_long_article_has_the_matching_sentence() {
 
 #[test]
 fn a_long_article_among_short_ones_can_be_the_answer() {
-    let manual = "The tank holds two liters. ".repeat(200) + "Remove limescale with citric acid.";
+    let manual = "The tank holds two liters. ".repeat(200) + "\nLimescale\nRemove limescale with citric acid.";
     let mut entries = Vec::from_iter((0..20).map(|group| entry(group, "en", "Shipping", "We ship on weekdays.")));
     entries.push(entry(20, "en", "Manual", &manual));
     let query = Query::new("How do I remove limescale?", "en");

@@ -71,6 +71,7 @@ fn report_everything() {
     time_zones();
     ready(true);
     draining(false);
+    balancer(true, 1);
     config_reload("ok");
     request_failed(&EngineError::NoLeader);
     bot_turn("answered");

@@ -155,6 +155,7 @@ fn one_snapshot_is_enough_when_the_transfer_outlasts_the_log() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn interrupted_transfers_resume() {
     let whole = add_node_over_a_slow_link(Interruption::None).transferred_bytes;
     for interruption in [

@@ -473,6 +473,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow unless optimized: cargo xtask suite simulation"]
     fn invariants_hold_with_unreliable_decisions(steps in prop::collection::vec(test_step(), 1..200)) {
         let mut world = World::new();
         for step in &steps {

@@ -153,6 +153,7 @@ fn truncated_snapshot_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn snapshot_with_flipped_bit_is_rejected() {
     let mut whole = bytes(&state());
     for at in (0..whole.len()).step_by(13) {

@@ -29,6 +29,7 @@ smsbox-interface = 127.0.0.1
 box-allow-ip = "127.0.0.1"
 box-deny-ip = "*.*.*.*"
 sms-combine-concatenated-mo-timeout = 1
+access-log = "access.log"
 
 group = smsc
 smsc = smpp
@@ -64,10 +65,10 @@ get-url = "{get_url}"
 class Carrier:
     """An SMPP server that accepts outbound messages, sends delivery receipts and delivers customer messages."""
 
-    def __init__(self, port):
+    def __init__(self, port, access_log):
         import smpp34
 
-        self.sent, self.gateway = [], None
+        self.sent, self.gateway, self.access_log = [], None, access_log
         self.refuses = 0  # the number of upcoming segments to reject
         self.holds_receipts = False
         self.loop = asyncio.new_event_loop()
@@ -90,7 +91,8 @@ class Carrier:
                 asyncio.ensure_future(self.delivered(number, event.destination_addr))
 
     async def delivered(self, number, customer):
-        while self.holds_receipts:
+        # A receipt can overtake the response that carries its ID, and Kannel drops receipts for unknown IDs.
+        while self.holds_receipts or f"[FID:{number}]".encode() not in self.access_log.read_bytes():
             await asyncio.sleep(0.05)
         said = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
         await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
@@ -121,7 +123,7 @@ class Gateway:
         return {"KAIWA_AUTH__PUBLIC_URL": cluster.address}
 
     def start(self, cluster):
-        self.carrier = Carrier(self.ports["carrier"])
+        self.carrier = Carrier(self.ports["carrier"], self.folder / "access.log")
         file = self.folder / "kannel.conf"
         get_url = re.search(r'get-url = "(.*)"', (ROOT / "ops/channels/kannel.toml").read_text())[1]
         get_url = get_url.replace("https://YOUR-ADDRESS", cluster.address).replace("ten_…", cluster.tenant).replace("WEBHOOK-SECRET", WEBHOOK_SECRET)

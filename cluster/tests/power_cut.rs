@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use self::disk::ImageDisk;
 use self::roles::{DIR, ROLE};
@@ -22,7 +22,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 const CUTS: u64 = 10;
-const DEADLINE: Duration = Duration::from_secs(60);
+/// How long one write may take. A whole run has no limit, because the row store's threads have a low priority and are
+/// many times slower on a busy machine.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The entry point of the writer and reader child processes, not a real test.
 #[test]
@@ -124,16 +126,24 @@ impl Writer {
     /// Waits until the writer process has acknowledged `count + 1` writes. Returns the latest acknowledgment for each
     /// kind of write.
     fn run_until(&mut self, count: u64) -> Promises {
-        let deadline = Instant::now() + DEADLINE;
         let mut promises = Promises::new();
         for _ in 0..=count {
-            let left = deadline.saturating_duration_since(Instant::now());
-            keep(
-                &mut promises,
-                self.lines.recv_timeout(left).expect("the writer makes progress"),
-            );
+            match self.lines.recv_timeout(WRITE_TIMEOUT) {
+                Ok(promise) => keep(&mut promises, promise),
+                Err(error) => panic!("the writer stalled after {promises:?}: {error}\n{}", self.threads()),
+            }
         }
         promises
+    }
+
+    /// Lists the writer's threads with the kernel function that each waits in, which tells a slow disk from a deadlock.
+    fn threads(&self) -> String {
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        let lines = tasks.into_iter().flatten().flatten().map(|task| {
+            let read = |name| std::fs::read_to_string(task.path().join(name)).unwrap_or_default();
+            format!("{}: {}", read("comm").trim(), read("wchan"))
+        });
+        lines.collect::<Vec<_>>().join("\n")
     }
 
     /// Suspends the writer process with SIGSTOP. Returns `promises`, updated with the acknowledgments that were printed

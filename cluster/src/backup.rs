@@ -12,6 +12,7 @@
 //!
 //! Each node is restored separately, into an empty directory. It receives the rows of all streams, the state of the
 //! last stream and the new cluster's membership. The nodes then start and elect leaders as they would after a restart.
+//! A point-in-time restore first [replays](Replay) the archived log on top of the last stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -25,18 +26,19 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::codec;
 use crate::config::Config;
-use crate::environment::Environment;
+use crate::environment::{Environment, SnapshotFiles, Spool};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::limits::{BACKUP_NICE, SNAPSHOT_CHUNK_BYTES};
-use crate::raft::log::vote_bytes;
-use crate::raft::machine::{SnapshotFile, index_of, position_of, read_head, write_head};
+use crate::log_archive::{Replay, Timeline};
+use crate::raft::log::{log_id, vote_bytes};
+use crate::raft::machine::{Head, SnapshotFile, index_of, position_of, read_head, write_head};
 use crate::raft::{SnapshotMeta, StoredMembership, Vote, all_voters};
 use crate::scheduling::yield_to_foreground;
 use crate::shards::Shards;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::{self, RowPin, RowStore, flushed};
+use crate::storage::{self, LogPosition, RowPin, RowStore, flushed};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
@@ -54,8 +56,8 @@ const BARRIER: Duration = Duration::from_secs(30);
 /// The header of a backup stream, which identifies the shard and the range of log indexes that it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupInfo {
-    /// The cluster that was backed up.
-    pub cluster: ClusterId,
+    /// The cluster that was backed up, and the branch of its history.
+    pub timeline: Timeline,
     /// The shard that was backed up.
     pub shard: ShardId,
     /// The Raft log index at which an incremental backup starts, or 0 for a full backup. Only key-value rows written
@@ -65,6 +67,8 @@ pub struct BackupInfo {
     pub index: u64,
     /// The time of the backup, in Unix milliseconds.
     pub at_ms: u64,
+    /// The timestamp of the last log entry that the backup includes, in Unix milliseconds, or 0 if there is none.
+    pub last_entry_ms: u64,
 }
 
 /// An error that prevented a shard's backup from starting.
@@ -107,7 +111,7 @@ impl Shards {
         after: u64,
     ) -> Result<(BackupInfo, mpsc::Receiver<io::Result<Bytes>>), BackupError> {
         let replica = self.replica(shard).ok_or(BackupError::NoReplica(shard))?;
-        let cluster = self.cluster_id().ok_or(BackupError::NoReplica(shard))?;
+        let timeline = self.timeline().ok_or(BackupError::NoReplica(shard))?;
         let acknowledged = self.read_barrier(shard, BARRIER).await?;
         let no_snapshot = |why: String| BackupError::NoSnapshot(shard, why);
         let pin = self.rows().pin(shard).map_err(|error| no_snapshot(error.to_string()))?;
@@ -120,8 +124,15 @@ impl Shards {
         let content = replica.links.snapshots.open(position);
         let content = content.map_err(|error| no_snapshot(error.to_string()))?;
         pin.narrow(after, position.index);
+        let head = replica.links.snapshots.open(position);
+        let head = head.and_then(|mut content| read_head(&mut *content, Versions::up_to(replica.version())));
+        let (_, _, last_entry_ms) = head.map_err(|error| no_snapshot(error.to_string()))?;
+        if self.timeline() != Some(timeline) {
+            return Err(no_snapshot("the site was promoted meanwhile".to_owned()));
+        }
         let about = BackupInfo {
-            cluster,
+            timeline,
+            last_entry_ms,
             shard,
             after,
             index: position.index,
@@ -261,6 +272,23 @@ impl<R: Read> ChunkReader<R> {
 ///
 /// Fails in the same cases as [`verify`], or if the state's log format version is outside the supported range `reads`.
 pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
+    let state = snapshot_of(from, format)?;
+    let mut rest = &state[..];
+    read_head(&mut rest, reads)?;
+    Ok(rest.to_vec())
+}
+
+/// Runs a replay on top of the state in a backup stream, or of an empty state, and discards the rows.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`state_of`], or if an entry is missing or cannot be applied.
+pub fn replay_in_memory(base: Option<impl Read>, mut replay: Replay, format: u16, reads: Versions) -> io::Result<()> {
+    let snapshot = base.map(|base| snapshot_of(base, format)).transpose()?;
+    replay.run(snapshot.as_deref(), reads, |_, _| Ok(())).map(drop)
+}
+
+fn snapshot_of(from: impl Read, format: u16) -> io::Result<Vec<u8>> {
     let (_, mut pieces) = ChunkReader::begin(from, format)?;
     let mut state = Vec::new();
     while let Some((kind, body)) = pieces.read()? {
@@ -268,9 +296,7 @@ pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec
             state.extend_from_slice(&body);
         }
     }
-    let mut rest = &state[..];
-    read_head(&mut rest, reads)?;
-    Ok(rest.to_vec())
+    Ok(state)
 }
 
 /// Verifies every checksum in a backup stream and returns the stream's header.
@@ -283,6 +309,15 @@ pub fn verify(from: impl Read, format: u16) -> io::Result<BackupInfo> {
     let (about, mut pieces) = ChunkReader::begin(from, format)?;
     while pieces.read()?.is_some() {}
     Ok(about)
+}
+
+/// Returns the header of a backup stream without reading the rest.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`verify`], as far as they concern the header.
+pub fn header(from: impl Read, format: u16) -> io::Result<BackupInfo> {
+    ChunkReader::begin(from, format).map(|(about, _)| about)
 }
 
 /// The backup streams of each shard, oldest first.
@@ -339,19 +374,22 @@ pub fn restore(
     streams: Streams,
     part: Option<Arc<dyn Part>>,
 ) -> Result<ClusterId, RestoreError> {
-    restore_with(config, nodes, streams, part, |_| Ok(()))
+    restore_with(config, nodes, streams, BTreeMap::new(), part, |_| Ok(()))
 }
 
 /// Like [`restore`], but calls `complete` with the new cluster's ID before the directory joins that cluster. Use it to
 /// restore data that is kept outside the shards.
 ///
+/// `replays` holds the archived log to apply to each shard. Such a shard may have an empty list of streams.
+///
 /// # Errors
 ///
-/// Fails in the same cases as [`restore`], or if `complete` fails.
+/// Fails in the same cases as [`restore`], or if a replay or `complete` fails.
 pub fn restore_with(
     config: &Config,
     nodes: &BTreeMap<NodeId, PeerAddress>,
     streams: Streams,
+    mut replays: BTreeMap<ShardId, Replay>,
     part: Option<Arc<dyn Part>>,
     complete: impl FnOnce(ClusterId) -> io::Result<()>,
 ) -> Result<ClusterId, RestoreError> {
@@ -388,8 +426,14 @@ pub fn restore_with(
             shard,
             nodes,
             streams,
+            replays.remove(&shard),
             part.clone(),
         )?);
+    }
+    if last.windows(2).any(|pair| pair[0].0 != pair[1].0) {
+        return Err(RestoreError::Invalid(
+            "the shards' backups belong to different clusters, or to different sides of a site promotion".to_owned(),
+        ));
     }
     // The ID is the same on all restored nodes but differs from the old one, so nodes of the old cluster are rejected.
     let cluster = ClusterId(xxh3_128(&codec::encode(&(&last, nodes, part.map(|part| part.id())))));
@@ -401,21 +445,22 @@ pub fn restore_with(
         shards,
         nodes: nodes.clone(),
         remote_shards: BTreeSet::new(),
+        sites: Default::default(),
     })?;
     Ok(cluster)
 }
 
-fn restore_shard(
-    config: &Config,
-    environment: &Environment,
+/// The header of a snapshot, and a temporary copy of that snapshot, which also starts with the header.
+type SavedState = (Head, Box<dyn Spool>);
+
+/// Imports the rows of a shard's streams. Returns the header and the state of the last one, if there is any.
+fn import_streams(
+    (rows, snapshots): (&dyn RowStore, &dyn SnapshotFiles),
     shard: ShardId,
-    nodes: &BTreeMap<NodeId, PeerAddress>,
     streams: Vec<(BackupInfo, ChunkReader<impl Read>)>,
-    part: Option<Arc<dyn Part>>,
-) -> Result<BackupInfo, RestoreError> {
-    let (rows, snapshots) = (&environment.rows, (environment.open_snapshots)(shard)?);
-    // An interrupted restore may have left rows.
-    rows.clear(shard)?;
+    part: Option<&dyn Part>,
+    reads: Versions,
+) -> Result<Option<(BackupInfo, SavedState)>, RestoreError> {
     let mut found: Option<(BackupInfo, _)> = None;
     for (about, mut pieces) in streams {
         let before = found.as_ref().map_or(0, |(before, _)| before.index);
@@ -423,7 +468,7 @@ fn restore_shard(
         if !follows
             || found
                 .as_ref()
-                .is_some_and(|(before, _)| before.cluster != about.cluster)
+                .is_some_and(|(before, _)| before.timeline != about.timeline)
         {
             let (after, index) = (about.after, about.index);
             let why = format!(
@@ -440,7 +485,7 @@ fn restore_shard(
         let mut state = snapshots.spool()?;
         while let Some((kind, body)) = pieces.read()? {
             match kind {
-                ROWS => match part.as_ref().filter(|part| !part.has_all_rows()) {
+                ROWS => match part.filter(|part| !part.has_all_rows()) {
                     None => import(&body)?,
                     Some(part) => {
                         let belongs = |table, key: &[u8]| part.has_row(shard, table, key);
@@ -454,15 +499,78 @@ fn restore_shard(
         found = Some((about, state));
     }
     let Some((about, mut state)) = found else {
-        return Err(RestoreError::Invalid(format!(
-            "the backup contains no data for shard {shard}"
-        )));
+        return Ok(None);
     };
     rows.barrier(shard, about.index)?;
-    let (version, meta, at_ms) = read_head(&mut *state.read()?, config.reads)?;
-    if index_of(&meta) != about.index {
+    let head = read_head(&mut *state.read()?, reads)?;
+    if index_of(&head.1) != about.index {
         return Err(damaged("the log index of the saved state does not match the backup's header").into());
     }
+    Ok(Some((about, (head, state))))
+}
+
+/// Applies the archived log to `base`, or to an empty shard, and returns the resulting state.
+fn replay_onto(
+    (rows, snapshots): (&dyn RowStore, &dyn SnapshotFiles),
+    shard: ShardId,
+    (mut base, mut replay): (Option<SavedState>, Replay),
+    part: Option<&dyn Part>,
+    reads: Versions,
+) -> io::Result<SavedState> {
+    let snapshot = base.as_mut().map(|(_, state)| state.read()).transpose()?;
+    let mut head = replay.run(snapshot, reads, |index, mut written| {
+        written.retain(|row| part.is_none_or(|part| part.has_row(shard, row.table, &row.key)));
+        match written.is_empty() {
+            true => Ok(()),
+            false => rows.write(shard, index, written),
+        }
+    })?;
+    // A snapshot needs a position, even that of a shard without commands.
+    head.1.last_log_id.get_or_insert(log_id(LogPosition {
+        term: 1,
+        leader: 0,
+        index: 1,
+    }));
+    rows.barrier(shard, index_of(&head.1))?;
+    let mut state = snapshots.spool()?;
+    let mut out = io::BufWriter::new(&mut state);
+    write_head(&head, &mut out)?;
+    replay.machine.snapshot()(&mut out)?;
+    out.flush()?;
+    drop(out);
+    Ok((head, state))
+}
+
+/// Returns the timeline, the log index and the time in Unix milliseconds that the shard was restored to.
+fn restore_shard(
+    config: &Config,
+    environment: &Environment,
+    shard: ShardId,
+    nodes: &BTreeMap<NodeId, PeerAddress>,
+    streams: Vec<(BackupInfo, ChunkReader<impl Read>)>,
+    replay: Option<Replay>,
+    part: Option<Arc<dyn Part>>,
+) -> Result<(Timeline, u64, u64), RestoreError> {
+    let snapshots = (environment.open_snapshots)(shard)?;
+    // An interrupted restore may have left rows, and a snapshot of a later time.
+    environment.rows.clear(shard)?;
+    snapshots.remove_all()?;
+    let stores = (&*environment.rows, &*snapshots);
+    let base = import_streams(stores, shard, streams, part.as_deref(), config.reads)?;
+    let invalid = |why: &str| RestoreError::Invalid(format!("{why} for shard {shard}"));
+    let (timeline, restored_ms, ((version, meta, at_ms), mut state)) = match (base, replay) {
+        (None, None) => return Err(invalid("the backup contains no data")),
+        (Some((about, state)), None) => (about.timeline, about.at_ms, state),
+        (Some((about, _)), Some(replay)) if about.timeline != replay.timeline => {
+            return Err(invalid("the backup and the archived log belong to different clusters"));
+        }
+        (base, Some(replay)) => {
+            let (timeline, until_ms) = (replay.timeline, replay.until_ms);
+            let source = (base.map(|(_, state)| state), replay);
+            let state = replay_onto(stores, shard, source, part.as_deref(), config.reads)?;
+            (timeline, until_ms, state)
+        }
+    };
     let position = position_of(&meta);
     // Use a term above that of any restored entry, so that the first leader's entries are newer.
     let vote = vote_bytes(&Vote::new(position.term + 1, config.node.0));
@@ -486,5 +594,5 @@ fn restore_shard(
     });
     // The digest is computed when the snapshot is loaded.
     snapshots.publish(position, 0, write)?;
-    Ok(about)
+    Ok((timeline, position.index, restored_ms))
 }

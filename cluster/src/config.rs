@@ -30,6 +30,26 @@ impl Default for RaftTimeouts {
     }
 }
 
+/// The site of a node. Either all nodes of a cluster have one, or none.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SiteConfig {
+    /// The site's name.
+    pub name: String,
+    /// The witness, which must be the same on all nodes.
+    pub witness: Option<WitnessConfig>,
+}
+
+/// How a node reaches the [witness](crate::sites::witness).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WitnessConfig {
+    /// The ID in the witness's certificate. No node may have the same ID.
+    pub node: NodeId,
+    /// The witness's address.
+    pub address: PeerAddress,
+    /// How long this node keeps serving without a renewal, at least one second. A promotion waits 10% longer.
+    pub lease: Duration,
+}
+
 /// The configuration of one cluster node.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -69,4 +89,9 @@ pub struct Config {
     /// How long erased data may remain in Raft logs and snapshots. If `None`, it remains until normal compaction
     /// removes it.
     pub erasure_deadline: Option<Duration>,
+    /// This node's site, if the cluster has or will have a [standby site](crate::sites).
+    pub site: Option<SiteConfig>,
+    /// The size in bytes up to which a log keeps entries that are not [archived](crate::log_archive) yet. `None` means
+    /// that the log is not archived.
+    pub log_archive_hold_bytes: Option<u64>,
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::environment::IdentityFile;
+use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{NodeId, PeerAddress};
@@ -30,6 +31,7 @@ pub(crate) struct Membership {
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
     /// The shards that have no replica on this node.
     pub(crate) remote_shards: BTreeSet<ShardId>,
+    pub(crate) sites: SiteState,
 }
 
 impl Membership {
@@ -71,9 +73,20 @@ impl Identity {
         self.known.lock().clone()
     }
 
+    /// Passes the identity to `read` without copying it. The identity is locked meanwhile.
+    pub(crate) fn read<T>(&self, read: impl FnOnce(Option<&Membership>) -> T) -> T {
+        read(self.known.lock().as_ref())
+    }
+
     /// Saves `wanted` to the identity file and then updates the cached copy. Does nothing if the content is unchanged.
-    pub(crate) fn set(&self, wanted: Membership) -> io::Result<()> {
-        self.replace(&mut self.known.lock(), wanted)
+    ///
+    /// Within a cluster, the site state is kept, so that a stale copy cannot take back a promise.
+    pub(crate) fn set(&self, mut wanted: Membership) -> io::Result<()> {
+        let mut known = self.known.lock();
+        if let Some(known) = known.as_ref().filter(|known| known.cluster == wanted.cluster) {
+            wanted.sites = known.sites.clone();
+        }
+        self.replace(&mut known, wanted)
     }
 
     /// Applies the closure `how` to this node's identity and saves the result. Returns `None` if this node belongs to
@@ -137,6 +150,7 @@ mod tests {
             shards: BTreeSet::from([ShardId(0), ShardId(1)]),
             nodes: BTreeMap::new(),
             remote_shards: BTreeSet::new(),
+            sites: Default::default(),
         }
     }
 

@@ -10,23 +10,25 @@ use crate::transport::NodeId;
 /// The time constant of the moving average, in seconds.
 const TIME_CONSTANT_S: f64 = 30.0;
 
-/// An exponentially weighted moving average of a shard's commands per second.
+/// An exponentially weighted moving average of commands per second.
 ///
-/// It runs on the log's timestamps. A new leader therefore already knows the rate, and replaying old entries does not
-/// look like a burst.
+/// A shard's average runs on the log's timestamps. A new leader therefore already knows the rate, and replaying old
+/// entries does not look like a burst.
 #[derive(Default)]
-pub(crate) struct CommandRate {
+pub struct CommandRate {
     rate: f64,
     at_ms: u64,
 }
 
 impl CommandRate {
-    pub(crate) fn record(&mut self, at_ms: u64, commands: usize) {
+    /// Counts commands at the time `at_ms`, in milliseconds since any fixed origin.
+    pub fn record(&mut self, at_ms: u64, commands: usize) {
         self.rate = self.decayed(at_ms) + commands as f64 / TIME_CONSTANT_S;
         self.at_ms = at_ms;
     }
 
-    pub(crate) fn per_second(&self, now_ms: u64) -> u64 {
+    /// Returns the average at the time `now_ms`.
+    pub fn per_second(&self, now_ms: u64) -> u64 {
         self.decayed(now_ms).round() as u64
     }
 
@@ -90,6 +92,14 @@ impl LoadSurvey {
         self.replicas(shard)
             .filter(|(_, report)| report.leader_term.is_some())
             .max_by_key(|(_, report)| report.leader_term)
+    }
+
+    /// Returns whether `shard` has a leader, and a majority of its voters responded.
+    pub fn has_quorum(&self, shard: ShardId) -> bool {
+        self.leader(shard).is_some_and(|(_, led)| {
+            let present = self.replicas(shard).filter(|(node, _)| led.voters.contains(node));
+            present.count() > led.voters.len() / 2
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::raft::followers::{Followers, Replication};
@@ -29,6 +30,7 @@ pub(crate) struct RetentionPolicy {
     snapshot_entries: u64,
     snapshot_log_bytes: u64,
     retained_entries: u64,
+    archive_hold_bytes: Option<u64>,
 }
 
 impl RetentionPolicy {
@@ -37,7 +39,13 @@ impl RetentionPolicy {
             snapshot_entries: config.snapshot_entries,
             snapshot_log_bytes: config.snapshot_log_bytes,
             retained_entries: config.retained_log_entries,
+            archive_hold_bytes: config.log_archive_hold_bytes,
         }
+    }
+
+    /// Returns the index up to which a replica that has just opened may treat its log as archived.
+    pub(crate) fn initially_archived(self) -> u64 {
+        self.archive_hold_bytes.map_or(u64::MAX, |_| 0)
     }
 
     /// Returns the highest index to purge, given the indexes of the two newest snapshots. The log reaches back to the
@@ -55,6 +63,8 @@ pub(crate) struct LogRetention {
     pub(crate) log: Weak<dyn LogEngine>,
     pub(crate) growth: Arc<LogGrowth>,
     pub(crate) followers: Followers,
+    /// The highest index that the log archive no longer needs.
+    pub(crate) archived: watch::Receiver<u64>,
     /// The free space on the data directory's disk, in bytes.
     pub(crate) free_bytes: Arc<AtomicU64>,
 }
@@ -83,6 +93,8 @@ impl LogRetention {
             }
             let wanted = self.policy.purge_up_to(previous, newest);
             let wanted = self.held_after().map_or(wanted, |held| held.min(wanted));
+            let wanted = self.held_for_archive().map_or(wanted, |held| held.min(wanted));
+            let wanted = self.held_for_standby().map_or(wanted, |held| held.min(wanted));
             let done = purged.max(requested);
             pause = CHECK_INTERVAL;
             if wanted >= done + PURGE_MIN_ENTRIES {
@@ -99,6 +111,20 @@ impl LogRetention {
                 return;
             }
         }
+    }
+
+    /// Returns the highest index that the log archive allows to be purged, unless the log is too large to wait for it.
+    fn held_for_archive(&self) -> Option<u64> {
+        // All shards hold their logs during an outage of the archive, so each gets only a part of the free space.
+        let limit = self.policy.archive_hold_bytes?;
+        let limit = limit.min(self.free_bytes.load(Ordering::Relaxed) / 8);
+        (self.log.upgrade()?.bytes() <= limit).then(|| *self.archived.borrow())
+    }
+
+    /// Returns the highest index that standby replicas allow to be purged, unless the log is too large to wait for them.
+    fn held_for_standby(&self) -> Option<u64> {
+        let held = (*self.followers.standby_hold.lock())?;
+        (self.log.upgrade()?.bytes() <= self.free_bytes.load(Ordering::Relaxed) / 8).then_some(held)
     }
 
     /// Returns the highest index that replicas that are catching up allow to be purged, if there are any.
@@ -128,6 +154,7 @@ mod tests {
             snapshot_entries: 1_000,
             snapshot_log_bytes: u64::MAX,
             retained_entries: 100,
+            archive_hold_bytes: None,
         };
         assert_eq!(policy.purge_up_to(0, 1_000), 0);
         assert_eq!(policy.purge_up_to(0, 5_000), 3_900, "the previous snapshot is unknown");

@@ -21,7 +21,7 @@ use crate::transport::{NodeId, PeerAddress};
 /// Timeout for committing one step of a membership change.
 const STEP: Duration = Duration::from_secs(10);
 /// The smallest number of voters that lets a shard survive the failure of one node.
-const SAFE_VOTERS: usize = 3;
+pub(crate) const SAFE_VOTERS: usize = 3;
 
 impl Replica {
     /// Performs one step of a membership change. `node` is this node, which must lead the shard.
@@ -48,6 +48,7 @@ impl Replica {
                 ChangeFrame::Remove(old) => self.remove(old).await,
                 ChangeFrame::Transfer(to) => self.transfer(node, to).await,
                 ChangeFrame::Move(moved, address) => self.relocate(moved, &address).await,
+                ChangeFrame::MoveVoters(nodes) => self.move_voters(node, &nodes).await,
                 ChangeFrame::Switch(to) => self.checkpoint(to).await,
             }
         };
@@ -135,6 +136,28 @@ impl Replica {
             Some(lag) => ChangeResponse::Lagging(lag),
             None => ChangeResponse::Lagging(u64::MAX),
         }
+    }
+
+    /// Makes the members among `nodes` the only voters. The other members stay as learners.
+    async fn move_voters(&self, node: NodeId, nodes: &BTreeSet<NodeId>) -> ChangeResponse {
+        let (mut target, voters) = self.member_sets();
+        target.retain(|&member| nodes.contains(&NodeId(member)));
+        let stays = target.contains(&node.0);
+        let _handover = if stays { None } else { self.handover.begin().await };
+        if voters != target {
+            let change = ChangeMembers::ReplaceAllVoters(target);
+            match done(self.raft.change_membership(change, true).await.map(drop)) {
+                ChangeResponse::Done => {}
+                unfinished => return unfinished,
+            }
+        }
+        if stays {
+            return ChangeResponse::Done;
+        }
+        // openraft lets a learner go on leading.
+        self.transfer_leadership_to_any(TransferReason::Switchover, Instant::now() + STEP / 2)
+            .await;
+        ChangeResponse::NotLeader(self.leader())
     }
 
     async fn remove(&self, old: NodeId) -> ChangeResponse {

@@ -5,21 +5,30 @@
 //!
 //! Entries that were stored only on the lost nodes cannot be recovered. Uncommitted entries on this node become
 //! committed, so commands that were never acknowledged may take effect.
+//!
+//! This module also sets aside the data of a [fenced](crate::sites) node, so that it can rejoin.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
 
 use rand::Rng;
 
 use crate::config::Config;
-use crate::environment::Environment;
+use crate::environment::disk::IdentityOnDisk;
+use crate::environment::{Environment, IdentityFile};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::raft::log::{entry_bytes, term_of_vote, vote_bytes};
 use crate::raft::{Payload, Vote, all_voters};
+use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
+use crate::storage::durable_file::sync_dir;
 use crate::storage::{LogPosition, flushed};
+
+const DIVERGED_PREFIX: &str = "diverged-";
 
 /// An error from inspecting or recovering a data directory.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +124,79 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
     identity.set(identity::Membership {
         cluster,
         nodes,
+        sites: SiteState::default(),
         ..known
     })?;
     Ok(cluster)
+}
+
+/// Moves the data of a node that is marked for a rejoin to `diverged-<epoch>` in `data_dir`, and returns that directory.
+/// Does nothing on any other node. Call it before anything opens the data directory. It resumes after an interruption.
+///
+/// `also` names the application's entries in `data_dir` that are derived from the log. The result is a data directory
+/// that [`force_new_cluster`] can open, and it is never deleted.
+///
+/// # Errors
+///
+/// Returns an error if a disk operation fails.
+pub fn set_aside_diverged(data_dir: &Path, also: &[&str]) -> io::Result<Option<PathBuf>> {
+    let folder = data_dir.to_owned();
+    reset_for_rejoin(Arc::new(IdentityOnDisk { folder }), |epoch| {
+        let aside = data_dir.join(format!("{DIVERGED_PREFIX}{epoch}"));
+        fs::create_dir_all(&aside)?;
+        sync_dir(data_dir)?;
+        for name in ["format", "identity"] {
+            fs::copy(data_dir.join(name), aside.join(name))?;
+            fs::File::open(aside.join(name))?.sync_all()?;
+        }
+        for name in ["shards", "rows"].iter().chain(also) {
+            if data_dir.join(name).try_exists()? {
+                fs::rename(data_dir.join(name), aside.join(name))?;
+            }
+        }
+        sync_dir(&aside)?;
+        sync_dir(data_dir)?;
+        tracing::warn!(path = %aside.display(), "set this node's diverged data aside to rejoin the cluster");
+        Ok(aside)
+    })
+}
+
+/// Does what [`set_aside_diverged`] does, on any storage. `set_aside` receives the new epoch, and must durably remove
+/// all logs, snapshots and rows.
+///
+/// The node keeps its ID although it loses its votes, because it has never voted in the new epoch.
+///
+/// # Errors
+///
+/// Returns an error if `set_aside` fails or the identity cannot be saved.
+pub fn reset_for_rejoin<T>(
+    identity: Arc<dyn IdentityFile>,
+    set_aside: impl FnOnce(u64) -> io::Result<T>,
+) -> io::Result<Option<T>> {
+    // The start that follows reports an unreadable identity, after it has checked the data format.
+    let Ok(identity) = Identity::load(identity) else {
+        return Ok(None);
+    };
+    let Some(Phase::Fenced { by, rejoin: true }) = identity.get().map(|known| known.sites.phase) else {
+        return Ok(None);
+    };
+    let result = set_aside(by.epoch.number)?;
+    identity.change(|known| {
+        // The promotion may have lost the addition of a shard.
+        known.shards = by.starts.keys().copied().collect();
+        known.remote_shards.retain(|shard| by.starts.contains_key(shard));
+        let old = std::mem::replace(&mut known.sites, SiteState::joining(Some(*by)));
+        (known.sites.peers, known.sites.used_shards) = (old.peers, &old.used_shards & &known.shards);
+        known.sites.is_rejoining = true;
+    })?;
+    Ok(Some(result))
+}
+
+/// Returns the directories that [`set_aside_diverged`] has left in `data_dir`.
+pub fn diverged_dirs(data_dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(data_dir).into_iter().flatten().flatten();
+    let diverged = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(DIVERGED_PREFIX));
+    let mut paths: Vec<PathBuf> = diverged.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
 }

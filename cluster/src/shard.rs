@@ -56,6 +56,8 @@ pub(crate) enum TransferReason {
     Diverged,
     /// The transfer evens out the load, or moves the leader to the preferred zone.
     Rebalance,
+    /// The voters have moved to another site.
+    Switchover,
 }
 
 impl TransferReason {
@@ -69,6 +71,7 @@ impl TransferReason {
             Self::Clock => "clock_skew",
             Self::Diverged => "diverged",
             Self::Rebalance => "rebalance",
+            Self::Switchover => "switchover",
         }
     }
 }
@@ -95,6 +98,8 @@ pub(crate) struct Parts {
     /// The channel that publishes the shard's leader and term. It outlives the replica, so that subscriptions survive
     /// when the replica is reopened.
     pub(crate) leadership: watch::Sender<Leadership>,
+    /// Whether the node has its site's lease, or needs none.
+    pub(crate) serving: watch::Receiver<bool>,
     /// Notified when a Raft instance stops unexpectedly.
     pub(crate) ended: Arc<tokio::sync::Notify>,
     /// Notified whenever the shard's membership changes.
@@ -131,6 +136,8 @@ pub(crate) struct Replica {
     pub(crate) links: Links,
     /// The shard's Raft log. The reference is weak so that it does not keep the log open.
     pub(crate) log: Weak<dyn LogEngine>,
+    /// The highest index that the log archive no longer needs, or `u64::MAX` if the log is not archived.
+    pub(crate) archived: watch::Sender<u64>,
     /// A weak reference that shows whether openraft is still using the replica's storage. openraft may keep using it
     /// for a while after the replica is stopped.
     in_use: Weak<()>,
@@ -141,6 +148,8 @@ pub(crate) struct Replica {
     ended: AtomicBool,
     /// Whether the shard was available at the last health check, meaning that it had a leader that a quorum confirmed.
     pub(crate) is_served: AtomicBool,
+    /// Whether the log lacks the latest promotion's membership. The replica must not start an election until it has it.
+    pub(crate) awaits_epoch: Arc<AtomicBool>,
     /// Whether client commands are rejected because the disk is nearly full and no other node can lead.
     pub(crate) refuses_clients: AtomicBool,
     stop: CancellationToken,
@@ -194,7 +203,9 @@ impl Replica {
             })?;
         let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
         let inbound = Inbound::new(shard, raft.clone(), receiver, parts.tasks.clone());
+        let archived = watch::Sender::new(parts.retention.initially_archived());
         let retention = LogRetention {
+            archived: archived.subscribe(),
             policy: parts.retention,
             raft: raft.clone(),
             log: log_engine.clone(),
@@ -231,10 +242,12 @@ impl Replica {
             digests,
             links,
             log: log_engine,
+            archived,
             in_use,
             one_step: tokio::sync::Mutex::default(),
             ended: AtomicBool::new(false),
             is_served: AtomicBool::new(true),
+            awaits_epoch: Arc::default(),
             refuses_clients: AtomicBool::new(false),
             stop: parts.stop.clone(),
             node,
@@ -246,9 +259,11 @@ impl Replica {
             parts.stop.clone(),
         );
         parts.tasks.spawn(proposing);
-        parts
-            .tasks
-            .spawn(replica.clone().follow(parts.members_changed, parts.ended, parts.stop));
+        parts.tasks.spawn(
+            replica
+                .clone()
+                .follow(parts.serving, parts.members_changed, parts.ended, parts.stop),
+        );
         Ok(replica)
     }
 
@@ -256,6 +271,7 @@ impl Replica {
     /// or the Raft instance stops.
     async fn follow(
         self: Arc<Self>,
+        mut serving: watch::Receiver<bool>,
         members_changed: Arc<tokio::sync::Notify>,
         ended: Arc<tokio::sync::Notify>,
         stop: CancellationToken,
@@ -264,6 +280,7 @@ impl Replica {
         let mut mark = self.mark.subscribe();
         let mut members = None;
         loop {
+            let is_serving = *serving.borrow_and_update();
             let (now, is_member) = {
                 let server = server.borrow_and_update();
                 let known = server.membership_config.log_id();
@@ -279,7 +296,7 @@ impl Replica {
                         .map(NodeId)
                         .filter(|&leader| leads || leader != self.node),
                     term,
-                    ready: leads && mark.borrow_and_update().term == term,
+                    ready: leads && mark.borrow_and_update().term == term && is_serving,
                 };
                 (now, has(&server.membership_config, self.node))
             };
@@ -293,6 +310,7 @@ impl Replica {
                 biased;
                 () = stop.cancelled() => break,
                 changed = server.changed() => if changed.is_err() { break },
+                changed = serving.changed() => if changed.is_err() { break },
                 changed = mark.changed(), if waits_for_first_entry => if changed.is_err() { break },
             }
         }

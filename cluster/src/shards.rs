@@ -7,10 +7,12 @@ mod drain;
 mod failover;
 mod forward;
 mod gauges;
+mod growth;
 mod health;
 mod maintenance;
 mod read_index;
 mod router;
+mod sites;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +39,7 @@ use self::maintenance::{
     replica_recovery, slow_disk,
 };
 use self::router::Router;
+use self::sites::Sites;
 use self::versions::KnownVersions;
 use crate::clock::NodeClock;
 use crate::config::Config;
@@ -171,6 +174,8 @@ pub trait CatchUp: Send + Sync {
 ///     auto_upgrade_after: None,
 ///     consistency_check_interval: None,
 ///     erasure_deadline: None,
+///     site: None,
+///     log_archive_hold_bytes: None,
 /// };
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
 /// shards.init(BTreeMap::from([(NodeId(1), free.into())]), 1).await?;
@@ -223,6 +228,7 @@ pub(crate) struct Inner {
     /// Nodes that are being added and are not yet a member of any shard.
     joining: Mutex<BTreeMap<NodeId, PeerAddress>>,
     addresses: Addresses,
+    sites: Sites,
     stop: CancellationToken,
 }
 
@@ -298,6 +304,11 @@ impl Inner {
         if self.stop.is_cancelled() || self.replicas.read().contains_key(&shard) {
             return Ok(());
         }
+        if let Some(why) = self.site_state(|state| state.closed()) {
+            self.leaderships.lock().entry(shard).or_default();
+            self.closed.lock().insert(shard, ShardStatus::closed(shard, why));
+            return Ok(());
+        }
         let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
         let opened = self
             .blocking
@@ -308,9 +319,17 @@ impl Inner {
             return Err(StartError::ResyncPending);
         }
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
+        // A slow clock must not date an entry before the promotion that it follows.
+        let promoted_at_ms = self.site_state(|state| state.plan.as_ref().map_or(0, |plan| plan.report.at_ms));
+        let wall_clock = self.clock.corrected();
+        let awaited_start = self.awaited_epoch_start(shard, &*engine)?;
+        let mut settings = self.opening.settings.clone();
+        if awaited_start.is_some() {
+            Arc::make_mut(&mut settings).enable_elect = false;
+        }
         let replica = Replica::open(Parts {
             shard,
-            settings: self.opening.settings.clone(),
+            settings,
             retention: self.opening.retention,
             free_bytes: self.opening.free_bytes.clone(),
             engine,
@@ -318,7 +337,8 @@ impl Inner {
             rows: self.rows.clone(),
             transport: self.transport.clone(),
             user: (self.opening.factory)(shard),
-            wall_clock: self.clock.corrected(),
+            wall_clock: Arc::new(move || wall_clock().max(promoted_at_ms)),
+            serving: self.sites.serving.subscribe(),
             blocking: self.blocking,
             streams: self.opening.streams.clone(),
             tasks: self.tasks.clone(),
@@ -329,6 +349,9 @@ impl Inner {
             ended: self.opening.ended.clone(),
         })
         .await?;
+        if let Some(start) = awaited_start {
+            self.allow_elections_from(start, &replica);
+        }
         self.replicas.write().insert(shard, replica);
         Ok(())
     }
@@ -349,8 +372,13 @@ impl Inner {
             ChangeFrame::AddLearner(..) | ChangeFrame::Switch(_) | ChangeFrame::Move(..) => {
                 Some(replica.one_step.lock().await)
             }
+            // A learner must not become a voter at a site that the other voters are leaving.
+            ChangeFrame::Promote(_) | ChangeFrame::MoveVoters(_) if self.sites.config.is_some() => {
+                Some(replica.one_step.lock().await)
+            }
             _ => None,
         };
+        // Boxing keeps the futures of callers within the compiler's nesting limit.
         let may = match &step {
             ChangeFrame::AddLearner(new, address) => {
                 // openraft needs a connection to the new node before it can replicate to it.
@@ -362,12 +390,13 @@ impl Inner {
                 }
                 may
             }
-            ChangeFrame::Promote(learner) => self.may_promote(&replica, *learner).await,
+            ChangeFrame::Promote(learner) => self.may_vote(&replica, *learner).boxed().await,
+            ChangeFrame::MoveVoters(nodes) => self.may_move_voters(&replica, nodes).boxed().await,
             ChangeFrame::Switch(to) => self.may_enable(&replica, *to).await,
             _ => Ok(()),
         };
         match may {
-            Ok(()) => replica.change(self.node, step).await,
+            Ok(()) => replica.change(self.node, step).boxed().await,
             Err(answer) => answer,
         }
     }
@@ -401,7 +430,6 @@ impl Shards {
         inner
             .tasks
             .spawn(disk_space::watch(inner.clone(), data.clone(), inner.stop.child_token()));
-        inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
         inner.spawn_maintenance(versions::watch(inner.clone()));
         inner.spawn_maintenance(consistency_check::watch(inner.clone()));
         if let Some(within) = erasure_deadline {
@@ -428,6 +456,7 @@ impl Shards {
         environment: Environment,
     ) -> Result<Self, StartError> {
         let settings = settings(&config, environment.leader_restore)?;
+        Sites::validate(&config)?;
         let identity = Identity::load(environment.identity)?;
         let known = identity.get();
         if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
@@ -438,9 +467,11 @@ impl Shards {
         }
         let router = Arc::new(Router::default());
         let links = (environment.connect)(router.clone())?;
+        let sites = Sites::new(config.site.clone(), links.transport());
         let inner = Arc::new(Inner {
             node: config.node,
-            transport: links.transport(),
+            transport: sites.gate.clone(),
+            sites,
             tasks: TaskTracker::new(),
             service,
             links,
@@ -478,6 +509,7 @@ impl Shards {
             addresses: Addresses::new(config.advertise),
             stop: CancellationToken::new(),
         });
+        inner.update_gate();
         router.bind(&inner);
         // Subscribe before any connection is established, so that every peer's first incarnation is seen.
         let link_events = inner.transport.watch();
@@ -502,6 +534,8 @@ impl Shards {
             inner.clone(),
             inner.stop.child_token(),
         ));
+        inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
+        inner.start_site_tasks();
         let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
         inner.spawn_maintenance(heartbeats::run(inner.clone(), heartbeat_interval));
         inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
@@ -599,7 +633,8 @@ impl Shards {
             if Instant::now() >= deadline {
                 break;
             }
-            let answer = match self.inner.ask(shard, hint, attempt) {
+            let permit = self.inner.sites.permit();
+            let answer = match permit.and_then(|_| self.inner.ask(shard, hint, attempt)) {
                 Some(to) => {
                     let frame = ProposeFrame {
                         group,
@@ -612,6 +647,10 @@ impl Shards {
                 None => ProposeResponse::NotLeader(None),
             };
             match answer {
+                // Another site may have been promoted without the command.
+                ProposeResponse::Done(_) if self.inner.sites.permit() != permit => {
+                    return Err(ProposeError::OutcomeUnknown);
+                }
                 ProposeResponse::Done(proposed) => return Ok(proposed),
                 ProposeResponse::Overloaded { retry_after_ms } => {
                     return Err(ProposeError::Overloaded { retry_after_ms });
@@ -642,6 +681,7 @@ impl Shards {
     /// timeout expires before a leader confirms the read index and the replica catches up.
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
+        let epoch = self.inner.sites.gate.state.read().epoch;
         let replica = self.inner.replica(shard).ok_or(ReadError::NoReplica(shard))?;
         let mut hint = None;
         for attempt in 0.. {
@@ -656,6 +696,8 @@ impl Shards {
                 None => ReadResponse::NotLeader(None),
             };
             match answer {
+                // Another site may have been promoted, and have acknowledged newer commands.
+                ReadResponse::Index(_) if self.inner.sites.permit() != epoch => {}
                 ReadResponse::Index(index) if replica.wait_applied(index, deadline).await => return Ok(index),
                 ReadResponse::Index(_) => return Err(ReadError::Lagging(shard)),
                 ReadResponse::NotLeader(leader) => hint = leader,
@@ -837,8 +879,9 @@ impl Shards {
     /// The caller must then stop the node, because the state on disk is unknown until a restart reloads it.
     pub async fn broken(&self) -> String {
         let mut broken = self.inner.broken.subscribe();
-        match broken.wait_for(Option::is_some).await {
-            Ok(why) => why.clone().unwrap_or_default(),
+        let why = broken.wait_for(Option::is_some).await.map(|why| why.clone());
+        match why {
+            Ok(why) => why.unwrap_or_default(),
             // Unreachable, because `self` owns the sender.
             Err(_) => std::future::pending().await,
         }
@@ -866,6 +909,8 @@ impl Shards {
 
     /// Adds `node` as a voter of every shard, one shard at a time. It joins as a learner and is promoted once it has
     /// caught up. This may take any time, as long as the learner makes progress, which [`Self::status`] reports.
+    ///
+    /// A node at another site than the voters stays a learner.
     ///
     /// Any member can call this method. The new node must be running, with a data directory that is empty or belongs to
     /// this cluster.
@@ -913,8 +958,9 @@ impl Shards {
     }
 
     /// Delays rebalancing, draining and requested transfers of `shard` while a side effect is in progress. Returns
-    /// `None` if such a transfer has begun, or if this node has no open replica.
+    /// `None` if such a transfer has begun, or if this node has no open replica or is not [serving](Self::is_serving).
     pub fn hold_leadership(&self, shard: ShardId) -> Option<crate::handover::LeadershipHold> {
+        self.inner.sites.permit()?;
         self.inner.replica(shard)?.handover.hold()
     }
 

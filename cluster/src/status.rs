@@ -48,7 +48,7 @@ pub struct Leadership {
     /// The current Raft term.
     pub term: u64,
     /// Whether this node is the leader and has caught up. A new leader has caught up once it has applied the first log
-    /// entry of its own term.
+    /// entry of its own term. It is `false` while the node lacks its [site's](crate::sites) lease.
     pub ready: bool,
 }
 
@@ -85,11 +85,24 @@ pub enum Closed {
     /// An internal error stopped the replica. It reopens when the node restarts.
     #[error("an internal error stopped the replica: restart the node and report the bug with the node's log")]
     Fault,
+    /// The node's site is being promoted. The replica reopens when the promotion is decided.
+    #[error("this site is being promoted: repeat the promotion if it was interrupted")]
+    Promoting,
+    /// A site was promoted without this node. The replica is replaced when the node rejoins.
+    #[error("the node is fenced because a site was promoted without it: rejoin it")]
+    Fenced,
 }
 
 impl Closed {
     /// All values that [`Self::reason`] can return.
-    pub(crate) const REASONS: [&str; 4] = ["disk_full", "unreadable", "resync", "internal_error"];
+    pub(crate) const REASONS: [&str; 6] = [
+        "disk_full",
+        "unreadable",
+        "resync",
+        "internal_error",
+        "promoting",
+        "fenced",
+    ];
 
     /// Returns the value of the `reason` metric label.
     pub(crate) fn reason(&self) -> &'static str {
@@ -98,6 +111,8 @@ impl Closed {
             Self::Unreadable(_) => "unreadable",
             Self::Resync => "resync",
             Self::Fault => "internal_error",
+            Self::Promoting => "promoting",
+            Self::Fenced => "fenced",
         }
     }
 }

@@ -39,6 +39,8 @@ fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         auto_upgrade_after: None,
         consistency_check_interval: None,
         erasure_deadline: None,
+        site: None,
+        log_archive_hold_bytes: None,
     }
 }
 

@@ -8,6 +8,7 @@
 mod harness;
 
 use harness::run::{Settings, run_all};
+use harness::sites::Scenario;
 
 /// The number of random seeds to try for each injected bug. The test fails if none of them detects the bug.
 const SEEDS: u64 = 300;
@@ -74,17 +75,37 @@ const BUGS: [Bug; 10] = [
     },
 ];
 
+/// The bugs that only the simulation of two sites can find.
+const SITE_BUGS: [Bug; 3] = [
+    Bug {
+        name: "cluster::unfenced_old_site",
+        what: "the old site is not fenced after a promotion",
+        seed: 1,
+    },
+    Bug {
+        name: "cluster::site_lease_ignored",
+        what: "a site keeps serving after its lease has expired",
+        seed: 6,
+    },
+    Bug {
+        name: "cluster::promote_any_replica",
+        what: "a promotion does not choose the most advanced replica",
+        seed: 0,
+    },
+];
+
 /// The name of the one bug that is injected through an openraft setting instead of a failpoint.
 const LEADER_RESTORE: &str = "enable_leader_restore";
 
 /// Injects `bug` and runs the simulation with successive seeds. Returns the first seed that violates an invariant, and
 /// a description of the violation.
-fn first_that_finds(bug: &Bug) -> Option<(u64, String)> {
+fn first_that_finds(bug: &Bug, sites: Option<Scenario>) -> Option<(u64, String)> {
     let is_setting = bug.name == LEADER_RESTORE;
     let _switched =
         (!is_setting).then(|| fail::FailGuard::new(bug.name, "return").expect("the failpoint can be configured"));
     let settings = |seed| Settings {
         leader_restore: (!is_setting).then_some(false),
+        sites,
         ..Settings::new(seed)
     };
     let mut found: Option<(u64, String)> = None;
@@ -102,12 +123,22 @@ fn first_that_finds(bug: &Bug) -> Option<(u64, String)> {
 
 #[test]
 fn every_known_bug_is_found() {
+    find_all(&BUGS, None);
+}
+
+#[test]
+fn every_known_site_bug_is_found() {
+    find_all(&SITE_BUGS, Some(Scenario::Lifecycle));
+}
+
+fn find_all(bugs: &[Bug], sites: Option<Scenario>) {
+    // This also keeps the tests from running at the same time.
     let _scenario = fail::FailScenario::setup();
     let mut unnoticed = Vec::new();
     eprintln!("| bug | what it does | seed | found by |\n|---|---|---|---|");
-    for bug in &BUGS {
+    for bug in bugs {
         let Bug { name, what, .. } = bug;
-        match first_that_finds(bug) {
+        match first_that_finds(bug, sites) {
             Some((seed, by)) => {
                 let by = by.split_once("ms: ").map_or(&*by, |(_, by)| by);
                 eprintln!("| {name} | {what} | {seed} | {by} |");

@@ -7,4 +7,5 @@ mod failover;
 mod power_cut;
 mod seeds;
 mod simulation;
+mod sites;
 mod three_nodes;

@@ -22,6 +22,8 @@ use std::time::{Duration, Instant};
 use self::harness::catch_up::Interruption;
 use self::harness::faults::FAULTS;
 use self::harness::run::{Report, Settings, run, run_all};
+use self::harness::sites::Scenario;
+use self::harness::sites::faults::STEPS;
 use self::harness::stillness::Stillness;
 
 /// The default number of simulation runs. It is enough for every pair of fault types to overlap a few times.
@@ -170,4 +172,64 @@ fn interrupted_transfers_resume() {
             "{interruption:?}: {sent} bytes instead of {whole}"
         );
     }
+}
+
+fn two_sites(seed: u64, scenario: Scenario) -> Settings {
+    Settings {
+        sites: Some(scenario),
+        ..Settings::new(seed)
+    }
+}
+
+/// Runs a scenario with each of `seeds`, and returns the totals.
+fn run_sites(seeds: std::ops::Range<u64>, scenario: Scenario) -> Report {
+    log();
+    let (mut all, mut failed) = (Report::default(), Vec::new());
+    run_all(
+        seeds,
+        |seed| two_sites(seed, scenario),
+        |seed, report| {
+            all.add(&report);
+            if !report.violations.is_empty() {
+                eprintln!("seed {seed}: {}", report.violations.join("\n"));
+                failed.push(seed);
+            }
+            failed.len() < 10
+        },
+    );
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+    all
+}
+
+#[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
+fn sites_promotion_fences_the_old_site() {
+    run_sites(0..1, Scenario::Promotion);
+}
+
+#[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
+fn sites_tolerate_the_loss_of_the_standby_or_the_witness() {
+    run_sites(0..2, Scenario::Outages);
+}
+
+#[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
+fn sites_switch_over_promote_and_rejoin_under_faults() {
+    let seeds = crate::seeds::range(SEEDS);
+    let count = seeds.end - seeds.start;
+    let all = run_sites(seeds, Scenario::Lifecycle);
+    eprintln!("{count} seeds: {all:?}");
+    assert!(all.acknowledged > count * 50);
+    let missed: Vec<_> = STEPS.iter().filter(|step| !all.fired.contains_key(*step)).collect();
+    assert!(count < 100 || missed.is_empty(), "no fault struck at {missed:?}");
+}
+
+#[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
+fn sites_runs_are_deterministic() {
+    assert_eq!(
+        run(two_sites(2, Scenario::Lifecycle)),
+        run(two_sites(2, Scenario::Lifecycle))
+    );
 }

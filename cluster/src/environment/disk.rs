@@ -7,6 +7,7 @@
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
 //!   <data>/rows                  the row store (sled)
+//!   <data>/diverged-<epoch>      the data that a fenced node had before it rejoined
 //!   <data>/rows-lost             why this node must be replaced, if it must
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/server/src/lib.rs`)
 //! ```
@@ -282,8 +283,8 @@ impl Spool for FileSpool {
     }
 }
 
-struct IdentityOnDisk {
-    folder: PathBuf,
+pub(crate) struct IdentityOnDisk {
+    pub(crate) folder: PathBuf,
 }
 
 impl IdentityFile for IdentityOnDisk {

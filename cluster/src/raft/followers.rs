@@ -75,6 +75,8 @@ struct Follower {
 pub(crate) struct Followers {
     shard: ShardId,
     all: Arc<Mutex<BTreeMap<NodeId, Follower>>>,
+    /// The highest index that no standby replica needs, if the log is retained for one.
+    pub(crate) standby_hold: Arc<Mutex<Option<u64>>>,
 }
 
 impl Followers {
@@ -82,6 +84,7 @@ impl Followers {
         Self {
             shard,
             all: Arc::default(),
+            standby_hold: Arc::default(),
         }
     }
 

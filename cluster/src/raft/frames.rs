@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::limits::FRAME_MAX_BYTES;
 use crate::raft::digests::DigestAt;
+use crate::sites::plan::Plan;
 use crate::state_machine::ShardId;
 use crate::status::{CatchUpProgress, ClusterId};
 use crate::transport::{NodeId, PeerAddress};
@@ -16,7 +17,7 @@ use crate::transport::{NodeId, PeerAddress};
 /// The schema version that begins every frame body.
 const SCHEMA: u16 = 1;
 
-/// The numeric kinds that identify frames on a peer connection.
+/// The numeric kinds that identify frames on a peer connection. `sites/messages.rs` has 130 to 132.
 pub(crate) mod kind {
     /// A Raft AppendEntries request, processed in order within the shard's append stream.
     pub(crate) const APPEND: u16 = 1;
@@ -167,6 +168,10 @@ pub(crate) struct OpenFrame {
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
     /// Whether the receiver is already a cluster member, in which case its data directory must not be empty.
     pub(crate) is_member: bool,
+    /// Whether the cluster's nodes have sites.
+    pub(crate) has_sites: bool,
+    /// The promotion that began the cluster's epoch.
+    pub(crate) promotion: Option<Plan>,
 }
 
 /// A node's answer to [`OpenFrame`].
@@ -195,6 +200,8 @@ pub(crate) enum ChangeFrame {
     Switch(u16),
     /// Updates a member's address in the membership.
     Move(NodeId, PeerAddress),
+    /// Makes the members among these nodes the only voters, and one of them the leader.
+    MoveVoters(BTreeSet<NodeId>),
 }
 
 /// A node's report of the shards that it hosts and leads.

@@ -93,7 +93,7 @@ pub(super) fn position(id: LogId) -> LogPosition {
     }
 }
 
-fn log_id(position: LogPosition) -> LogId {
+pub(crate) fn log_id(position: LogPosition) -> LogId {
     LogId {
         leader_id: CommittedLeaderId::new(position.term),
         index: position.index,
@@ -123,7 +123,7 @@ fn decode_vote(bytes: &[u8]) -> io::Result<Vote> {
     }
 }
 
-fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
+pub(crate) fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
     match codec::decode::<(u16, Payload)>(&bytes, FRAME_MAX_BYTES) {
         Ok((SCHEMA, payload)) => Ok(Entry {
             log_id: log_id(position),
@@ -135,6 +135,18 @@ fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
         ))),
         Err(error) => Err(unreadable(format!("entry {}: {error}", position.index))),
     }
+}
+
+/// Returns the timestamp of the first entry among `indexes` that has one, in Unix milliseconds.
+pub(crate) fn timestamp_of(log: &dyn LogEngine, indexes: impl Iterator<Item = u64>) -> io::Result<Option<u64>> {
+    for index in indexes {
+        if let Some(stored) = log.read(index, index + 1)?.pop()
+            && let Payload::Normal(batch) = decode_entry(stored)?.payload
+        {
+            return Ok(batch.decode().map(|(at_ms, _)| at_ms));
+        }
+    }
+    Ok(None)
 }
 
 fn stopped() -> io::Error {

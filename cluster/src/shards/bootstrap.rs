@@ -13,6 +13,7 @@ use crate::error::{InitError, MembershipError, StartError};
 use crate::identity::Membership;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, OpenFrame, OpenResponse, kind, pack, unpack};
 use crate::raft::members_at;
+use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
@@ -38,6 +39,7 @@ impl Inner {
         self.links.joined(known.cluster);
         self.transport.set_peers(known.nodes.clone());
         self.identity.set(known.clone())?;
+        self.update_gate();
         for &shard in &known.remote_shards {
             self.finish_release(shard).await?;
         }
@@ -49,12 +51,16 @@ impl Inner {
 
     /// Handles another node's request to join its cluster and open replicas.
     pub(super) async fn opened_by_peer(self: &Arc<Self>, frame: OpenFrame) -> OpenResponse {
+        if frame.has_sites != self.sites.config.is_some() {
+            return OpenResponse::Failed("either all nodes or none must have a site configured".into());
+        }
         let mut wanted = Membership {
             node: self.node,
             cluster: frame.cluster,
             shards: frame.shards.into_iter().collect(),
             nodes: frame.nodes,
             remote_shards: BTreeSet::new(),
+            sites: SiteState::joining(frame.promotion),
         };
         let known = self.identity.get();
         if known.is_none() && frame.is_member {
@@ -136,6 +142,7 @@ impl Inner {
                     shards,
                     nodes,
                     remote_shards: BTreeSet::new(),
+                    sites: Default::default(),
                 }
             }
         };
@@ -144,6 +151,8 @@ impl Inner {
             cluster: known.cluster,
             shards: known.shards.iter().copied().collect(),
             nodes: known.nodes.clone(),
+            has_sites: self.sites.config.is_some(),
+            promotion: known.sites.plan.clone(),
             // A shard is initialized only after every node has opened its replicas.
             is_member: self.replicas().iter().any(|replica| !replica.members().is_empty()),
         };
@@ -157,10 +166,19 @@ impl Inner {
                 Err(PeerError::Incompatible(reason)) => return Err(InitError::Incompatible(node, reason)),
             }
         }
+        let voters = self.initial_voters(&known.nodes).await?;
+        let mut standby = known.nodes.clone();
+        standby.retain(|node, _| !voters.contains_key(node));
         for &shard in &known.shards {
-            self.initialize(shard, &known.nodes, deadline).await?;
+            self.initialize(shard, &voters, deadline).await?;
+            for (&node, address) in &standby {
+                let added = self
+                    .change_by(shard, ChangeFrame::AddLearner(node, address.clone()), deadline)
+                    .await;
+                added.map_err(|_| InitError::NoLeader(shard))?;
+            }
         }
-        self.balance_leaders(&known).await;
+        self.balance_leaders(&known.shards, voters.into_keys().collect()).await;
         Ok(known.cluster)
     }
 
@@ -238,9 +256,8 @@ impl Inner {
 
     /// Assigns the leaders of a new cluster's shards to its nodes in round-robin order. A failed transfer is only
     /// logged.
-    async fn balance_leaders(&self, known: &Membership) {
-        let nodes: Vec<NodeId> = known.nodes.keys().copied().collect();
-        for &shard in &known.shards {
+    async fn balance_leaders(&self, shards: &BTreeSet<ShardId>, nodes: Vec<NodeId>) {
+        for &shard in shards {
             let to = nodes[shard.0 as usize % nodes.len()];
             let deadline = Instant::now() + Duration::from_secs(3);
             if let Err(error) = self.change_by(shard, ChangeFrame::Transfer(to), deadline).await {
@@ -267,7 +284,7 @@ impl Inner {
             | ChangeFrame::Remove(node)
             | ChangeFrame::Move(node, _)
             | ChangeFrame::Transfer(node) => node,
-            ChangeFrame::Switch(_) => self.node,
+            ChangeFrame::Switch(_) | ChangeFrame::MoveVoters(_) => self.node,
         };
         let mut hint = None;
         let mut last = None;
@@ -342,12 +359,23 @@ impl Inner {
         known: Membership,
         of: impl Fn(ShardId) -> bool,
     ) -> Result<(), MembershipError> {
+        // A leader without a site would make a node of any site a voter.
+        for &member in known.nodes.keys().filter(|_| self.sites.config.is_some()) {
+            if member != node && self.site_of(member).is_none() {
+                return Err(MembershipError::Unreachable(
+                    member,
+                    "it has not reported a site".into(),
+                ));
+            }
+        }
         let mut nodes = known.nodes;
         nodes.insert(node, address.clone());
         let frame = OpenFrame {
             cluster: known.cluster,
             shards: known.shards.iter().copied().collect(),
             nodes,
+            has_sites: self.sites.config.is_some(),
+            promotion: known.sites.plan,
             is_member: self
                 .replicas()
                 .iter()

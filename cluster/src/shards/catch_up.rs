@@ -47,7 +47,8 @@ impl Inner {
         if is_voter || !replica.members().contains_key(&learner) {
             return Ok(());
         }
-        let is_replicated = Replication::of(&replica.raft).is_caught_up(learner);
+        // A round trip to another site spans many entries, so only the learner's report counts there.
+        let is_replicated = self.sites.is_remote(learner) || Replication::of(&replica.raft).is_caught_up(learner);
         if is_replicated {
             let index = replica.mark.borrow().index;
             let report: Option<CatchUpResponse> = self
@@ -99,7 +100,7 @@ impl Inner {
             let reports = reports.iter().map(|(key, (_, progress))| (*key, *progress));
             reports.collect::<BTreeMap<_, _>>()
         };
-        for progress in self.replicas().iter().flat_map(|replica| replica.catch_ups()) {
+        for progress in self.replicas().iter().flat_map(|replica| self.catch_ups_of(replica)) {
             all.insert((progress.shard, progress.node), progress);
         }
         all.into_values().collect()

@@ -124,6 +124,9 @@ async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) 
             .filter(|&voter| voter != dead.0 && voter < node.0);
         (metrics.vote, voters.count() as u32)
     };
+    if replica.awaits_epoch.load(Ordering::Relaxed) {
+        return;
+    }
     // Several events can report the same failure. Campaign only once per term.
     if replica.campaigned_against.swap(vote.leader_id.term, Ordering::Relaxed) == vote.leader_id.term {
         return;

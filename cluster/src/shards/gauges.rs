@@ -25,6 +25,7 @@ const SKEW_UNKNOWN_INTERVAL: Duration = Duration::from_millis(500);
 const SKEW_STRIKES: u32 = 3;
 
 pub(super) fn report(inner: &Inner) {
+    inner.report_site_metrics();
     let closed: Vec<_> = inner
         .closed
         .lock()
@@ -52,7 +53,7 @@ pub(super) fn report(inner: &Inner) {
         set("kaiwa_raft_voters", status.voters.len() as u64);
         set("kaiwa_raft_learners", status.learners.len() as u64);
         set("kaiwa_raft_version", status.version.into());
-        let catch_ups = replica.catch_ups();
+        let catch_ups = inner.catch_ups_of(&replica);
         set("kaiwa_raft_catch_up_replicas", catch_ups.len() as u64);
         set(
             "kaiwa_raft_log_held",

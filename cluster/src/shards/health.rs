@@ -26,7 +26,8 @@ pub(super) async fn watch(shards: Shards) {
     let mut known = BTreeSet::new();
     loop {
         let unavailable = shards.unavailable_shards().await;
-        if unavailable != known {
+        // A node that is fenced or being promoted has no open replica that could fail the check.
+        if unavailable != known && shards.is_serving() {
             log_change(&shards, &unavailable);
             known = unavailable;
         }

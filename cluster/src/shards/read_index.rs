@@ -113,7 +113,7 @@ impl Inner {
     ///
     /// `vouched` holds the requesting follower and its current term, if known. That follower counts toward the quorum
     /// without being asked again.
-    async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadResponse {
+    pub(super) async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadResponse {
         let now = *replica.leadership.borrow();
         if now.leader != Some(self.node) {
             return ReadResponse::NotLeader(now.leader);

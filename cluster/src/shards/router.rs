@@ -16,6 +16,7 @@ use crate::proposer::Answer;
 use crate::raft::frames::{
     ChangeFrame, OpenFrame, PlacementFrame, ProposeFrame, ProposeResponse, kind, pack, shard_of, unpack,
 };
+use crate::sites::messages::SITE;
 use crate::state_machine::ShardId;
 use crate::transport::{Caller, Handler, NodeId, PeerAddress, Purpose, Reply};
 
@@ -39,7 +40,13 @@ impl Handler for Router {
         let Some(inner) = self.inner() else {
             return;
         };
-        inner.silences.heard(from.node);
+        let Some((epoch, kind, body)) = inner.sites.gate.admit(kind, body) else {
+            return;
+        };
+        // A fenced node still sends site messages.
+        if kind != SITE {
+            inner.silences.heard(from.node);
+        }
         match kind {
             kind::RESYNC_DATA => {
                 let receiver = shard_of(&body).and_then(|shard| inner.resyncs.receiver(shard));
@@ -52,7 +59,11 @@ impl Handler for Router {
                 }
             }
             1..100 => {
-                if let Some(replica) = shard_of(&body).and_then(|shard| inner.replica(shard)) {
+                // The replica may have been reopened in a new epoch since the frame was admitted.
+                if let Some(replica) = shard_of(&body).and_then(|shard| inner.replica(shard))
+                    && inner.sites.gate.is_open_to(epoch)
+                    && !inner.is_stale_candidate(kind, &body)
+                {
                     replica.inbound.take(from, kind, body, reply);
                 }
             }
@@ -86,9 +97,10 @@ impl Handler for Router {
     }
 
     fn on_send(&self, from: Caller, _purpose: Purpose, kind: u16, body: Bytes) {
-        match self.inner() {
-            Some(inner) if kind >= kind::USER => inner.service.deliver(from.node, kind, body),
-            _ => {}
+        if let Some(inner) = self.inner()
+            && let Some((_, kind @ kind::USER.., body)) = inner.sites.gate.admit(kind, body)
+        {
+            inner.service.deliver(from.node, kind, body);
         }
     }
 
@@ -118,6 +130,7 @@ fn propose(inner: &Inner, shard: ShardId, commands: impl IntoIterator<Item = (An
 
 async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Option<Bytes> {
     match kind {
+        SITE => inner.on_site_request(from, body).await,
         kind::READ_INDEX => {
             let (shard, deadline_ms) = unpack::<u64>(body)?;
             let deadline = Instant::now() + Duration::from_millis(deadline_ms);

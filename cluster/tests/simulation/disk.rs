@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::oracle::Oracle;
-use cluster::environment::{IdentityFile, SnapshotFiles, Spool};
+use cluster::environment::{IdentityFile, Resync, SnapshotFiles, Spool};
 use cluster::state_machine::{ShardId, SnapshotWriter};
 use cluster::storage::LogPosition;
 use cluster::storage::simulated::SimulatedDisk;
@@ -30,6 +30,7 @@ struct Files {
     identity: Option<Bytes>,
     /// Each shard's snapshots, oldest first.
     snapshots: BTreeMap<ShardId, Vec<Snapshot>>,
+    resyncs: BTreeMap<ShardId, Resync>,
 }
 
 /// A simulated node's snapshots and identity file, which survive crashes.
@@ -67,6 +68,12 @@ impl NodeFiles {
             snapshots.pop();
         }
         snapshots.last().map(|newest| newest.position)
+    }
+
+    pub(super) fn keep_only_identity(&self) {
+        let mut files = self.0.lock();
+        files.snapshots.clear();
+        files.resyncs.clear();
     }
 
     pub(super) fn quarantine_all(&self, shard: ShardId) {
@@ -162,6 +169,24 @@ impl SnapshotFiles for ShardSnapshots {
             Some(found) => Ok(Box::new(Cursor::new(found.content.clone()))),
             None => Err(io::Error::new(io::ErrorKind::NotFound, "no such snapshot")),
         }
+    }
+
+    fn mark_resync_pending(&self, what: Resync) -> io::Result<()> {
+        self.files.check()?;
+        self.files.oracle.fired("resync");
+        self.files.files.0.lock().resyncs.insert(self.shard, what);
+        self.files.files.quarantine_all(self.shard);
+        Ok(())
+    }
+
+    fn mark_resynced(&self) -> io::Result<()> {
+        self.files.check()?;
+        self.files.files.0.lock().resyncs.remove(&self.shard);
+        Ok(())
+    }
+
+    fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
+        Ok(self.files.files.0.lock().resyncs.get(&self.shard).copied())
     }
 
     fn spool(&self) -> io::Result<Box<dyn Spool>> {

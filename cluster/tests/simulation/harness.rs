@@ -18,6 +18,7 @@ mod links;
 mod members;
 mod oracle;
 pub(crate) mod run;
+pub(crate) mod sites;
 pub(crate) mod stillness;
 mod watch;
 mod watched_log;

@@ -110,6 +110,8 @@ struct State {
     connections: BTreeMap<(NodeId, NodeId, Purpose), Connection>,
     numbers: u64,
     weather: Weather,
+    /// Returns the fixed one-way delay between two nodes.
+    distance: fn(NodeId, NodeId) -> Duration,
     /// The bandwidth of each connection for snapshots in bytes per second, if it is limited.
     transfer_rate: Option<u64>,
     transferred_bytes: u64,
@@ -135,6 +137,7 @@ impl Net {
             connections: BTreeMap::new(),
             numbers: 0,
             weather: FAIR,
+            distance: |_, _| Duration::ZERO,
             transfer_rate: None,
             transferred_bytes: 0,
         };
@@ -268,10 +271,14 @@ impl Net {
         self.set_weather(FAIR);
     }
 
-    fn delay(&self) -> Duration {
+    pub(super) fn set_distance(&self, distance: fn(NodeId, NodeId) -> Duration) {
+        self.state.lock().distance = distance;
+    }
+
+    fn delay(&self, from: NodeId, to: NodeId) -> Duration {
         let mut state = self.state.lock();
         let most = state.weather.delay_max_us;
-        Duration::from_micros(state.random.random_range(200..=most.max(201)))
+        Duration::from_micros(state.random.random_range(200..=most.max(201))) + (state.distance)(from, to)
     }
 
     async fn while_held(&self, from: NodeId, to: NodeId) {
@@ -429,7 +436,7 @@ impl Net {
     async fn carry_back(self, way: Way, answered: oneshot::Receiver<Bytes>, back: oneshot::Sender<Bytes>) {
         let (from, to) = (way.to, way.from.node);
         let answered = answered.await;
-        tokio::time::sleep(self.delay()).await;
+        tokio::time::sleep(self.delay(from, to)).await;
         self.while_held(from, to).await;
         let lives = self.handler(from).is_some();
         match answered {

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, RngSeed};
 
 use super::catch_up::Interruption;
+use super::sites::{self, Scenario};
 use super::stillness::Stillness;
 use super::world::World;
 
@@ -29,6 +30,8 @@ pub(crate) struct Settings {
     pub stillness: Option<Stillness>,
     /// If set, a node is added over a slow link before the other faults start, and its transfer is interrupted this way.
     pub slow_catch_up: Option<Interruption>,
+    /// If set, two sites are simulated instead, and only the seed applies.
+    pub sites: Option<Scenario>,
 }
 
 impl Settings {
@@ -42,6 +45,7 @@ impl Settings {
             fast_clock: None,
             stillness: None,
             slow_catch_up: None,
+            sites: None,
         }
     }
 
@@ -160,7 +164,12 @@ fn run_here(settings: Settings) -> Report {
         .rng_seed(RngSeed::from_bytes(&settings.seed.to_le_bytes()))
         .build()
         .expect("a runtime can be built");
-    let report = runtime.block_on(async { World::new(settings).run().await });
+    let report = runtime.block_on(async {
+        match settings.sites {
+            Some(scenario) => Box::pin(sites::run(settings.seed, scenario)).await,
+            None => World::new(settings).run().await,
+        }
+    });
     // Tasks of crashed nodes may never finish, so do not wait for them.
     runtime.shutdown_background();
     report

@@ -57,7 +57,7 @@ pub(super) struct Node {
     pub(super) rots: bool,
 }
 
-struct NoService;
+pub(super) struct NoService;
 
 #[async_trait]
 impl Service for NoService {
@@ -338,7 +338,7 @@ fn addresses(nodes: BTreeSet<u64>) -> BTreeMap<NodeId, PeerAddress> {
     nodes.into_iter().map(|node| (NodeId(node), address(node))).collect()
 }
 
-fn config(node: u64) -> Config {
+pub(super) fn config(node: u64) -> Config {
     Config {
         node: NodeId(node),
         data_dir: "unused".into(),
@@ -355,6 +355,8 @@ fn config(node: u64) -> Config {
         auto_upgrade_after: None,
         consistency_check_interval: None,
         erasure_deadline: None,
+        site: None,
+        log_archive_hold_bytes: None,
     }
 }
 

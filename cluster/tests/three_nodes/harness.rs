@@ -237,6 +237,8 @@ impl Cluster {
             auto_upgrade_after: None,
             consistency_check_interval: None,
             erasure_deadline: None,
+            site: None,
+            log_archive_hold_bytes: None,
         };
         (self.change)(&mut config);
         let (shards, spoil) = (None, Arc::default());

@@ -33,6 +33,7 @@ use openraft::network::RPCTypes;
 use openraft::raft::SnapshotResponse;
 
 use self::coverage::Coverage;
+pub(crate) use self::coverage::highest_row_index;
 use self::messages::{CHUNK_TIMEOUT, Chunk, MESSAGE_TIMEOUT, TransferFrame, TransferId, TransferResponse};
 pub(crate) use self::receiver::Receiver;
 use super::Links;

@@ -33,7 +33,7 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// This node's advertised address, plus the address changes of nodes that some shards have not recorded yet.
 pub(crate) struct Addresses {
-    own: PeerAddress,
+    pub(crate) own: PeerAddress,
     /// The new addresses of nodes that have moved, each verified by a connection.
     moved: Mutex<BTreeMap<NodeId, PeerAddress>>,
 }

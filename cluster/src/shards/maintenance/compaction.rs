@@ -3,6 +3,7 @@
 //! Each replica does this independently, including one that was offline. Twice per [`Config::erasure_deadline`], it starts a new log file,
 //! takes a snapshot, purges the log up to it and removes all other snapshots. Data written after a purge is removed by the next one.
 //! A leader that holds its log for another replica postpones this for as long as the deadline allows.
+//! The purge waits for the log archive in the same way.
 //!
 //! [`Config::erasure_deadline`]: crate::config::Config::erasure_deadline
 
@@ -55,7 +56,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
             if now < cleaned.next || (is_held && cleaned.latest.is_some_and(|latest| now < latest)) {
                 continue;
             }
-            match replica.clean(&inner).await {
+            let purge_by = cleaned.latest.unwrap_or(now).max(now + within / 16);
+            match replica.clean(&inner, purge_by).await {
                 Ok((up_to, is_complete)) => {
                     *cleaned = CompactionState {
                         next: Instant::now() + within / 2,
@@ -73,7 +75,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
 
 impl Replica {
     /// Compacts the log. Returns the index up to which it was purged, and whether that covers all older log files.
-    async fn clean(&self, inner: &Inner) -> Result<(u64, bool), String> {
+    /// Entries that are not archived yet are purged once they are, or at `purge_by`.
+    async fn clean(&self, inner: &Inner, purge_by: Instant) -> Result<(u64, bool), String> {
         let (log, snapshots) = (self.log.clone(), self.links.snapshots.clone());
         let begin_file = move || {
             let log = log
@@ -89,12 +92,28 @@ impl Replica {
         if self.links.followers.held_after().is_some_and(|held| held < applied) {
             self.links.followers.abandon_holds("erasure");
         }
-        let purged = self.raft.trigger().purge_log(applied).await;
-        purged.map_err(|error| error.to_string())?;
+        if *self.archived.borrow() >= applied {
+            let purged = self.raft.trigger().purge_log(applied).await;
+            purged.map_err(|error| error.to_string())?;
+        } else {
+            self.purge_when_archived(inner, applied, purge_by);
+        }
         in_background(inner, move || snapshots.keep_newest()).await?;
         let discarded = self.inbound.snapshots.discard_up_to(applied).await;
         discarded.map_err(|error| error.to_string())?;
         Ok((applied, is_complete))
+    }
+
+    fn purge_when_archived(&self, inner: &Inner, index: u64, deadline: Instant) {
+        let (raft, mut archived, stop) = (self.raft.clone(), self.archived.subscribe(), inner.stop.clone());
+        inner.tasks.spawn(async move {
+            let is_archived = async { archived.wait_for(|archived| *archived >= index).await.is_ok() };
+            let waited = tokio::time::timeout_at(deadline, is_archived);
+            if stop.run_until_cancelled(waited).await.is_some() {
+                // This fails only if the replica has stopped.
+                let _ = raft.trigger().purge_log(index).await;
+            }
+        });
     }
 }
 

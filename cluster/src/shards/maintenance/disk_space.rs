@@ -117,7 +117,8 @@ impl Inner {
             }
             let since = leaderless.iter().find(|(shard, _)| *shard == replica.shard);
             let long = since.is_some_and(|(_, since)| since.elapsed() >= DISK_LOW_ELECTION_DELAY);
-            replica.raft.runtime_config().elect(!is_low || long);
+            let awaits_epoch = replica.awaits_epoch.load(Ordering::Relaxed);
+            replica.raft.runtime_config().elect(!awaits_epoch && (!is_low || long));
         }
     }
 

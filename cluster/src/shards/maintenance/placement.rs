@@ -40,7 +40,7 @@ const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The desired distribution of shard replicas across nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlacementPolicy {
-    /// The number of replicas per shard. If the cluster has fewer nodes, every node hosts every shard.
+    /// The number of replicas per shard at each site. If a site has fewer nodes, each of them hosts every shard.
     pub replicas: usize,
     /// The availability zone of each node. A shard's replicas are spread across zones as evenly as possible.
     pub zones: BTreeMap<NodeId, String>,
@@ -98,15 +98,22 @@ impl Placer {
             (*node, Node { zone, answers })
         });
         let led = led(&held);
-        let step = match unfinished(&held, &led) {
+        let sites = inner.nodes_by_site();
+        let step = match unfinished(&held, &led, |node| inner.site_of(node)) {
             Some(step) => Some(step),
             // Without a report from every shard's leader, the replicas per node would be undercounted.
             None if led.len() < known.shards.len() => None,
-            None => {
+            // Some nodes have yet to report their site.
+            None if sites.len() > 1 && sites.contains_key(&None) => None,
+            None => sites.values().find_map(|site| {
                 let placed = led.iter().filter(|(shard, _)| **shard != EVERYWHERE);
-                let placed = placed.map(|(shard, (_, led))| (*shard, led.voters.clone()));
+                let placed = placed.map(|(shard, (_, led))| {
+                    let is_standby = led.voters.is_disjoint(site);
+                    (*shard, site & if is_standby { &led.learners } else { &led.voters })
+                });
+                let nodes = nodes.clone().filter(|(node, _)| site.contains(node));
                 next_step(&nodes.collect(), &wanted.leaving, &placed.collect(), wanted.replicas)
-            }
+            }),
         };
         match step {
             Some(Step::Add(shard, node)) => {
@@ -135,11 +142,13 @@ impl Placer {
 fn unfinished(
     held: &BTreeMap<NodeId, HostedShardsResponse>,
     led: &BTreeMap<ShardId, (NodeId, LedShard)>,
+    site_of: impl Fn(NodeId) -> Option<String>,
 ) -> Option<Step> {
     let holds = |node: &NodeId, shard| held.get(node).is_some_and(|held| held.shards.contains(&shard));
-    for (&shard, (_, members)) in led.iter().filter(|(shard, _)| **shard != EVERYWHERE) {
+    for (&shard, (leader, members)) in led.iter().filter(|(shard, _)| **shard != EVERYWHERE) {
         let lacks = |node: &&NodeId| held.contains_key(node) && !holds(node, shard);
-        let learns = members.learners.iter().find(|node| held.contains_key(node));
+        let should_vote = |node: &NodeId| held.contains_key(node) && site_of(*node) == site_of(*leader);
+        let learns = members.learners.iter().find(|node| should_vote(node) || lacks(node));
         if let Some(node) = members.voters.iter().find(lacks).or(learns) {
             return Some(Step::Add(shard, *node));
         }
@@ -177,7 +186,11 @@ impl Inner {
         });
         HostedShardsResponse {
             led: led.collect(),
-            catching_up: self.replicas().iter().flat_map(|replica| replica.catch_ups()).collect(),
+            catching_up: self
+                .replicas()
+                .iter()
+                .flat_map(|replica| self.catch_ups_of(replica))
+                .collect(),
             shards: self
                 .identity
                 .get()

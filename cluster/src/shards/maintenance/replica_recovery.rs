@@ -97,7 +97,7 @@ impl Inner {
         !self.closed_for(Closed::NoSpace).is_empty()
     }
 
-    fn closed_for(&self, why: Closed) -> Vec<ShardId> {
+    pub(crate) fn closed_for(&self, why: Closed) -> Vec<ShardId> {
         let closed = self.closed.lock();
         let found = closed.iter().filter(|(_, status)| status.closed.as_ref() == Some(&why));
         found.map(|(shard, _)| *shard).collect()

@@ -250,6 +250,25 @@ impl RowStore for SimulatedRows {
         })
     }
 
+    fn discard_after(&self, shard: ShardId, index: u64) -> io::Result<()> {
+        let prefix = rows_codec::applied_key(shard);
+        // Local records have index 0.
+        let survives = |stored: &[u8]| rows_codec::read_row(stored).is_ok_and(|row| (1..=index).contains(&row.0));
+        self.with_file(|file| {
+            file.make_durable(file.waiting.len());
+            for content in [&mut file.current, &mut file.durable] {
+                content
+                    .rows
+                    .retain(|key, stored| !key.starts_with(&prefix) || survives(stored));
+                content
+                    .applied
+                    .entry(shard)
+                    .and_modify(|applied| *applied = index.min(*applied));
+            }
+            Ok(())
+        })
+    }
+
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         self.with_file(|file| {
             file.make_durable(file.waiting.len());

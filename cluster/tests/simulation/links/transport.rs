@@ -44,7 +44,7 @@ impl SimulatedTransport {
                 Some(_) => {}
             }
         }
-        let arrives = Instant::now() + self.net.delay();
+        let arrives = Instant::now() + self.net.delay(self.node, to);
         let frame = Frame {
             arrives,
             kind,
@@ -95,7 +95,7 @@ impl Transport for SimulatedTransport {
         let net = self.net.clone();
         let node = self.node;
         async move {
-            tokio::time::sleep(net.delay()).await;
+            tokio::time::sleep(net.delay(node, peer)).await;
             let (listener_state, incarnation) = {
                 let state = net.state.lock();
                 let there = state.endpoints.get(&peer).filter(|_| state.reaches(node, peer));

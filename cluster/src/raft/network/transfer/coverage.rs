@@ -42,6 +42,13 @@ impl Imported {
     }
 }
 
+/// Returns the highest log index of which a replica may have rows, including those of an interrupted transfer.
+pub(crate) fn highest_row_index(rows: &dyn RowStore, shard: ShardId) -> io::Result<u64> {
+    let applied = Coverage::current(rows, shard)?.base;
+    let imported = Coverage::saved(rows, shard)?.into_iter().flat_map(|saved| saved.ranges);
+    Ok(imported.map(|range| range.index).fold(applied, u64::max))
+}
+
 impl Coverage {
     /// Returns what the row store has now, including the imports of interrupted transfers.
     pub(super) fn current(rows: &dyn RowStore, shard: ShardId) -> io::Result<Self> {

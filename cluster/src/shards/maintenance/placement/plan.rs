@@ -15,7 +15,7 @@ use crate::transport::NodeId;
 /// One change to the placement of a shard's replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Adds a voting replica of the shard on the node.
+    /// Adds a replica of the shard on the node. It votes unless the node is at a standby site.
     Add(ShardId, NodeId),
     /// Removes the shard's replica from the node.
     Remove(ShardId, NodeId),

@@ -1,0 +1,142 @@
+//! Decides from which replica each shard continues after a promotion. There is no I/O in this module.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{PromotedShard, PromotionReport, SiteError};
+use crate::known_bugs::put_in;
+use crate::state_machine::ShardId;
+use crate::storage::LogPosition;
+use crate::transport::{NodeId, PeerAddress};
+
+/// Identifies an attempt to promote a site, like a ballot in Paxos. A new cluster is in the default epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Epoch {
+    pub(crate) number: u64,
+    /// The coordinator, which orders attempts that chose the same number.
+    pub(crate) by: NodeId,
+}
+
+/// A decided promotion. It spreads with site heartbeats, so it completes without its coordinator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Plan {
+    pub(crate) epoch: Epoch,
+    pub(crate) report: PromotionReport,
+    pub(crate) starts: BTreeMap<ShardId, ShardStart>,
+    /// The time of every promotion up to this one, in Unix milliseconds.
+    pub(crate) history: Vec<u64>,
+}
+
+/// The membership entry with which a shard's source starts the epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ShardStart {
+    /// The entry's position. Its term is higher than any that the participants have seen.
+    pub(crate) at: LogPosition,
+    pub(crate) members: BTreeMap<NodeId, PeerAddress>,
+}
+
+/// What a frozen replica has on disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FrozenReplica {
+    /// The last entry of the log or the snapshot, or the default for an empty replica.
+    pub(crate) last: LogPosition,
+    pub(crate) last_at_ms: u64,
+    pub(crate) voted_term: u64,
+    /// The highest log index of which the replica may have rows.
+    pub(crate) rows_index: u64,
+    pub(crate) needs_resync: bool,
+}
+
+impl FrozenReplica {
+    /// Returns whether the replica can follow a log that was cut after `index` without being rebuilt.
+    pub(crate) fn can_follow(&self, index: u64) -> bool {
+        !self.needs_resync && self.rows_index <= index
+    }
+}
+
+/// Chooses the source and the voters of `shard`, and returns them with the position of the epoch's first entry.
+///
+/// The source has the most up-to-date log (Raft, section 5.4.1), which has every committed entry that any of the others
+/// has. `committed` is the highest index that the old site is known to have committed.
+pub(crate) fn choose(
+    shard: ShardId,
+    replicas: &BTreeMap<NodeId, FrozenReplica>,
+    committed: u64,
+) -> Result<(PromotedShard, LogPosition), SiteError> {
+    let mut usable = replicas.iter().filter(|(_, replica)| !replica.needs_resync);
+    let best = match put_in("cluster::promote_any_replica") {
+        true => usable.next(),
+        false => usable.max_by_key(|(node, it)| (it.last, it.can_follow(it.last.index), Reverse(**node))),
+    };
+    let (&source, best) = best.ok_or(SiteError::NoReplica(shard))?;
+    let index = best.last.index;
+    let followers = replicas.iter().filter(|(_, replica)| replica.can_follow(index));
+    let terms = replicas.values().map(|it| it.voted_term.max(it.last.term));
+    let kept = PromotedShard {
+        source,
+        voters: followers.map(|(node, _)| *node).chain([source]).collect(),
+        last_index: index,
+        last_at_ms: best.last_at_ms,
+        known_lost_entries: committed.saturating_sub(index),
+        rows_discarded: !best.can_follow(index),
+    };
+    let at = LogPosition {
+        term: terms.max().unwrap_or(0) + 1,
+        leader: 0,
+        index: index + 1,
+    };
+    Ok((kept, at))
+}
+
+impl Plan {
+    /// Returns this plan's report of `shard` if a repeated promotion with `replicas` loses nothing more.
+    pub(crate) fn still_holds(
+        &self,
+        shard: ShardId,
+        replicas: &BTreeMap<NodeId, FrozenReplica>,
+    ) -> Option<&PromotedShard> {
+        let (kept, start) = (self.report.shards.get(&shard)?, self.starts.get(&shard)?);
+        let has_start = replicas.values().any(|replica| replica.last >= start.at);
+        (has_start && is_majority(&kept.voters, |node| replicas.contains_key(node))).then_some(kept)
+    }
+}
+
+/// Returns whether more than half of `nodes` satisfy `test`.
+pub(crate) fn is_majority(nodes: &BTreeSet<NodeId>, test: impl Fn(&NodeId) -> bool) -> bool {
+    nodes.iter().filter(|node| test(node)).count() > nodes.len() / 2
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Chooses among nodes 1, 2 and so on, each given as the last term, the last index and the index of its rows.
+    fn choose_among(replicas: &[(u64, u64, u64)]) -> (PromotedShard, LogPosition) {
+        let replicas = replicas.iter().map(|&(term, index, rows_index)| FrozenReplica {
+            last: LogPosition { term, leader: 0, index },
+            voted_term: 7,
+            rows_index,
+            ..FrozenReplica::default()
+        });
+        choose(ShardId(1), &(1..).map(NodeId).zip(replicas).collect(), 100).unwrap()
+    }
+
+    #[test]
+    fn a_newer_term_beats_a_longer_log() {
+        let (kept, at) = choose_among(&[(2, 95, 80), (3, 90, 85), (3, 88, 85)]);
+        assert_eq!(
+            (kept.source, kept.last_index, kept.known_lost_entries),
+            (NodeId(2), 90, 10)
+        );
+        assert_eq!((at.term, at.index, kept.voters.len()), (8, 91, 3));
+    }
+
+    #[test]
+    fn rows_of_lost_entries_are_avoided_or_reported() {
+        let (kept, _) = choose_among(&[(3, 90, 99), (3, 90, 90)]);
+        assert_eq!((kept.voters, kept.rows_discarded), ([NodeId(2)].into(), false));
+        assert!(choose_among(&[(3, 90, 99), (3, 80, 80)]).0.rows_discarded);
+    }
+}

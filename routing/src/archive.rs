@@ -61,7 +61,8 @@ pub struct ArchiveObject {
     pub bytes: u64,
     /// The SHA-256 hash of the whole object.
     pub sha256: [u8; 32],
-    /// The log index up to which the object covers the rows of its items. It may also reflect later rows.
+    /// The tenant's [position](crate::residence::Residence) in the log up to which the object covers the rows of its
+    /// items. It may also reflect later rows.
     pub index: u64,
     /// The number of items, such as conversations.
     pub items: u32,

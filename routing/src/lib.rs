@@ -94,6 +94,7 @@ pub mod records;
 pub mod rejection;
 pub mod repeats;
 pub mod report;
+pub mod residence;
 pub mod resources;
 pub mod rich;
 pub mod roles;

@@ -24,6 +24,7 @@ mod conversation;
 mod digest;
 mod draft;
 mod idempotency;
+mod moves;
 mod platform;
 mod presence;
 mod quotas;
@@ -38,6 +39,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
+pub use moves::{MoveRefusal, ShardMove};
 pub use platform::import::validate_import;
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
@@ -118,6 +120,9 @@ use idempotency::CommandFingerprint;
 #[derive(Debug, Default)]
 pub struct State {
     tenants: BTreeMap<TenantId, Tenant>,
+    /// The tenants that are frozen or still arriving during a move between shards.
+    parked: BTreeMap<TenantId, Tenant>,
+    moves: BTreeMap<TenantId, ShardMove>,
     /// The index of the last applied log entry.
     index: u64,
     at_ms: Millis,
@@ -176,10 +181,16 @@ impl State {
             return Err(Rejection::UnsupportedVersion(envelope.schema));
         }
         if matches!(envelope.command, Command::PutTenant { .. }) && !self.tenants.contains_key(&envelope.tenant) {
+            // Renaming a tenant that is moving, or has left, must not create a second one.
+            let known = self.moves.get(&envelope.tenant);
+            if known.is_some_and(|known| !known.is_settled() || !known.retired.is_empty()) {
+                return Err(Rejection::UnknownTenant);
+            }
             return self.found(envelope, events);
         }
-        let moment = self.moment();
+        let mut moment = self.moment();
         let tenant = self.tenants.get_mut(&envelope.tenant).ok_or(Rejection::UnknownTenant)?;
+        moment.index = tenant.residence().position(moment.index);
         if matches!(envelope.command, Command::DeleteTenant) {
             let (receipt, _) = decide(tenant, moment, envelope, Vec::new())?;
             self.tenants.remove(&envelope.tenant);
@@ -290,18 +301,25 @@ impl State {
     /// Takes a point-in-time snapshot that shares its rows with the live state. This takes about a millisecond for a
     /// million conversations.
     pub fn capture(&self) -> CapturedState {
-        let tenants = self
-            .tenants
-            .iter()
-            .map(|(id, tenant)| (*id, tenant.stored.as_captured()))
-            .collect();
+        let capture = |(id, tenant): (&TenantId, &Tenant)| (*id, tenant.stored.as_captured());
         CapturedState {
-            tenants,
+            tenants: self.tenants.iter().map(capture).collect(),
+            parked: self.parked.iter().map(capture).collect(),
+            moves: self.moves.clone(),
             index: self.index,
             at_ms: self.at_ms,
             digest: self.digest,
             version: self.version(),
         }
+    }
+
+    /// Works like [`Self::capture`], but includes only one tenant and no moves.
+    pub fn capture_tenant(&self, tenant: TenantId) -> CapturedState {
+        let mut captured = self.capture();
+        captured.tenants.retain(|(id, _)| *id == tenant);
+        captured.parked.clear();
+        captured.moves.clear();
+        captured
     }
 
     /// Restores a state from a snapshot written by [`CapturedState::write`].
@@ -313,17 +331,18 @@ impl State {
     pub fn read(from: &mut dyn io::Read) -> io::Result<Self> {
         let CapturedState {
             tenants,
+            parked,
+            moves,
             index,
             at_ms,
             digest,
             version,
         } = snapshot::read(from)?;
-        let tenants = tenants
-            .into_iter()
-            .map(|(id, stored)| (id, Tenant::of(stored)))
-            .collect();
+        let indexed = |(id, stored)| (id, Tenant::of(stored));
         Ok(Self {
-            tenants,
+            tenants: tenants.into_iter().map(indexed).collect(),
+            parked: parked.into_iter().map(indexed).collect(),
+            moves,
             index,
             at_ms,
             digest,
@@ -336,6 +355,8 @@ impl State {
     /// includes the commands of the removed tenants.
     pub fn retain_only_tenant(&mut self, tenant: TenantId) {
         self.tenants.retain(|id, _| *id == tenant);
+        self.parked.retain(|id, _| *id == tenant);
+        self.moves.retain(|id, _| *id == tenant);
     }
 
     /// Returns all tenants in ID order.

@@ -10,8 +10,8 @@ mod peers;
 pub mod status;
 mod storage;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ::archive::{ArchiveError, Reader, Store};
@@ -24,9 +24,10 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
+use routing::archive::{ArchiveObject, Catalog, ObjectId, ObjectKind};
 use routing::ids::TenantId;
 use runtime::error::EngineError;
+use runtime::object_store::BeforeDelete;
 use tokio::sync::Notify;
 
 pub(crate) use self::inventory::Inventory;
@@ -59,6 +60,7 @@ struct Inner {
     sealing: Job<Result<Vec<ShardId>, EngineError>>,
     scrubbing: Job<()>,
     fetch_wanted: Notify,
+    before_delete: OnceLock<BeforeDelete>,
 }
 
 /// Pauses a node's removal of rows and objects until it is dropped. See [`Archive::hold`].
@@ -89,7 +91,14 @@ impl Archive {
             sealing: Job::new(),
             scrubbing: Job::new(),
             fetch_wanted: Notify::new(),
+            before_delete: OnceLock::new(),
         }))
+    }
+
+    /// Returns the hook that runs before this node deletes an archive object or an attachment. Set it before the
+    /// workers start.
+    pub fn before_delete(&self) -> &OnceLock<BeforeDelete> {
+        &self.0.before_delete
     }
 
     /// Returns the cached reader of footers and blocks. It falls back to other copies of an object.
@@ -144,20 +153,52 @@ impl Archive {
         let stored = storage.put(tenant, object.id, bytes).await;
         stored.map_err(|error| failed(tenant, object.id, &error))?;
         if !self.store().is_shared() {
-            self.replicate(tenant, &object).await?;
+            self.replicate(tenant, &object, &storage.peers.voters(tenant)).await?;
         }
         fail::fail_point!("archive::stored", |_| Err(EngineError::ArchiveUnavailable(object.id)));
         Ok(object)
     }
 
+    /// Waits until a majority of the voters of shard `to` has the objects of a tenant that has moved there.
+    pub(crate) async fn hand_over(
+        &self,
+        tenant: TenantId,
+        catalog: &Catalog,
+        from: ShardId,
+        to: ShardId,
+    ) -> Result<(), EngineError> {
+        if self.store().is_shared() || catalog.is_empty() {
+            return Ok(());
+        }
+        let all = self.0.storage.peers.shards.voters().await;
+        let voters: Vec<NodeId> = all.get(&to).ok_or(EngineError::NoLeader)?.iter().copied().collect();
+        if all.get(&from) == all.get(&to) {
+            return Ok(());
+        }
+        for object in catalog.iter() {
+            if self.store().get(tenant, object).await.is_err() {
+                self.inventory().mark_suspect(tenant, object.id);
+                match self.repair(tenant, object).await {
+                    // The target has replaced the object, or it was lost before the move and is reported as such.
+                    Err(ArchiveError::NotFound { .. }) if self.status().await.unreachable.is_empty() => continue,
+                    repaired => repaired.map_err(|error| failed(tenant, object.id, &error))?,
+                }
+            }
+            self.replicate(tenant, object, &voters).await?;
+        }
+        Ok(())
+    }
+
     /// Has the other voters copy an object from this node, and waits until a majority has it.
-    async fn replicate(&self, tenant: TenantId, object: &ArchiveObject) -> Result<(), EngineError> {
+    async fn replicate(&self, tenant: TenantId, object: &ArchiveObject, voters: &[NodeId]) -> Result<(), EngineError> {
         let peers = &self.0.storage.peers;
-        let (voters, others) = (peers.voters(tenant), peers.other_voters(tenant));
+        let mut others = voters.to_vec();
+        others.retain(|node| *node != peers.shards.node());
         let request = Request::Replicate(tenant, object.clone());
         // These are tasks, so that the slower voters finish after a majority has.
         let spawn = |node: &NodeId| tokio::spawn(peers.call::<()>(*node, &request, REPLICATE_TIMEOUT));
         let mut calls: FuturesUnordered<_> = others.iter().map(spawn).collect();
+        let mut standbys: FuturesUnordered<_> = peers.standbys(tenant).iter().map(spawn).collect();
         let mut copies = voters.len() - others.len();
         while copies <= voters.len() / 2 {
             match calls.next().await {
@@ -168,6 +209,13 @@ impl Archive {
                 None => return Err(EngineError::ArchiveUnavailable(object.id)),
             }
         }
+        // The object should reach the standby site before the log entry that lists it. If it does not, the standby
+        // fetches it later, because an outage there must not stop sealing.
+        while standbys
+            .next()
+            .await
+            .is_some_and(|result| !matches!(result, Ok(Ok(()))))
+        {}
         Ok(())
     }
 

@@ -18,7 +18,7 @@ mod rows;
 mod scrubber;
 mod sealer;
 mod segment;
-mod survey;
+pub(crate) mod survey;
 
 use std::time::Duration;
 

@@ -6,12 +6,15 @@
 pub mod agent_cache;
 mod backup;
 mod busy_shards;
+pub mod growth;
 pub mod indexing;
 mod leader;
 pub(crate) mod local_tenants;
 mod log_key;
+mod moving;
 mod redaction;
 pub mod tenants;
+mod traffic_survey;
 pub(crate) mod why;
 
 use std::sync::Arc;
@@ -54,14 +57,16 @@ use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
     ARCHIVE, GATEWAY, GatewayHandler, LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY,
-    QUERY_SETTINGS, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING,
-    ViewingFrame, WAIT_FOR_FEED,
+    QUERY_SETTINGS, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING, TypingFrame,
+    VIEWING, ViewingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
 use crate::store::log_encryption::{self, LogCiphers};
 use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
+use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
+use crate::traffic::Traffic;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
 /// idempotency key.
@@ -145,6 +150,7 @@ struct Inner {
     directory_read: tokio::sync::Mutex<MetadataRefresh>,
     access_log_dedup: AccessLogDedup,
     indexer: Indexer,
+    traffic: Traffic,
     gateway: std::sync::OnceLock<GatewayHandler>,
 }
 
@@ -173,6 +179,7 @@ impl Engine {
                 directory_read: tokio::sync::Mutex::default(),
                 access_log_dedup: AccessLogDedup::default(),
                 indexer: Indexer::default(),
+                traffic: Traffic::new(),
                 gateway: std::sync::OnceLock::new(),
             }),
         }
@@ -210,19 +217,35 @@ impl Engine {
         mut command: Box<Command>,
     ) -> Result<Receipt, EngineError> {
         let traced = traces::name_of(&command).zip(traces::begin());
+        if self.inner.traffic.may_limit(&command) {
+            Box::pin(self.inner.traffic.admit(tenant)).await?;
+        }
         let shard = self.shard_of(tenant).await?;
         self.redact(tenant, shard, &mut command).await?;
         let sets_masks = redaction::changes_rules(&command);
         let repeatable = key.is_some();
         let version = self.version_for(shard, command.since()).await?;
         let restorer = Restorer::of(&command);
+        // A new archive object is durable only on the voters of the shard that built it.
+        let follows_moves = !matches!(*command, Command::UpdateArchive { .. });
         let cipher = match log_encryption::is_confidential(&command) {
             true => Some(self.log_cipher(tenant, shard).await?),
             false => None,
         };
         let bytes = encoded_with(cipher.as_deref(), tenant, key, *command, version)?;
-        let submit = || self.submit(tenant, shard, bytes.clone(), repeatable);
+        let submit = || async {
+            match self.submit(tenant, shard, bytes.clone(), repeatable).await {
+                Err(EngineError::Rejected(Rejection::UnknownTenant)) if follows_moves => {
+                    Box::pin(self.submit_after_move(tenant, bytes.clone(), repeatable)).await
+                }
+                result => result,
+            }
+        };
+        let proposed_at = tokio::time::Instant::now();
         let mut result = submit().await;
+        if matches!(result, Ok(_) | Err(EngineError::Rejected(_))) {
+            self.inner.traffic.record(tenant, proposed_at);
+        }
         if restorer.is_needed(&result) {
             result = Box::pin(restorer.finish(self, tenant, result, submit)).await;
         }
@@ -322,10 +345,15 @@ impl Engine {
     /// Returns an error if the row store fails.
     pub fn purge_old_feeds(&self) -> std::io::Result<()> {
         for (shard, state) in self.inner.replicas.states() {
-            let kept = |(id, tenant): (TenantId, &Tenant)| [(id, FEED, tenant.feed().0), (id, AUDIT, tenant.audit().0)];
+            let kept = |(id, tenant): (TenantId, &Tenant)| {
+                let epoch = tenant.residence().epoch;
+                [(id, epoch, FEED, tenant.feed().0), (id, epoch, AUDIT, tenant.audit().0)]
+            };
             let kept: Vec<_> = state.read().tenants().flat_map(kept).collect();
-            for (tenant, table, first) in kept.into_iter().filter(|(.., first)| *first > 1) {
+            for (tenant, epoch, table, first) in kept.into_iter().filter(|(.., first)| *first > 1) {
                 let (from, until) = (feed_key(tenant, 0), feed_key(tenant, first));
+                let [(table, from), (_, until)] =
+                    [&from, &until].map(|key| tenant_rows::locate(tenant, epoch, table, key));
                 self.inner.shards.rows().forget_runs(shard, table, &from, &until)?;
             }
         }
@@ -375,8 +403,9 @@ impl Engine {
         while let Some(applied) = shards.wait_until_applied(shard, next_index).await {
             // Bounds the wakeups of a reader on a busy shard, and lets items gather into a page.
             tokio::time::sleep(FEED_BATCHING).await;
-            let last = state.read().tenant(tenant).map_or(0, |tenant| tenant.feed().1);
-            if last > after {
+            let last = state.read().tenant(tenant).map(|tenant| tenant.feed().1);
+            // A tenant that has left may have new events on another shard.
+            if last.is_none_or(|last| last > after) {
                 return true;
             }
             next_index = applied + 1;
@@ -427,16 +456,22 @@ impl Engine {
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
         let for_leader = query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
         let attempt = || async {
+            let shard = self.shard_of(tenant).await?;
             // The leader is known even on a node without a replica.
-            if for_leader || !self.inner.shards.is_here(shard) {
+            let result = if for_leader || !self.inner.shards.is_here(shard) {
                 self.query_leader(tenant, shard, &query).await
             } else {
                 self.query_locally(tenant, shard, query.clone()).await
-            }
+            };
+            let has_moved = match &result {
+                Err(EngineError::UnknownTenant) => Box::pin(self.wait_for_move(tenant)).await,
+                Err(EngineError::SearchUnavailable) => self.metadata().shard_of(tenant) != Some(shard),
+                _ => false,
+            };
+            if has_moved { Err(EngineError::NoLeader) } else { result }
         };
         let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
         let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
@@ -458,8 +493,15 @@ impl Engine {
             && self.barrier(shard).await.is_ok()
             && let Some(reader) = self.local_reader(shard)
         {
-            let first = reader.query_any(tenant, first).await?;
-            return Ok([first, reader.query_any(tenant, second).await?]);
+            let both = async {
+                let first = reader.query_any(tenant, first.clone()).await?;
+                Ok([first, reader.query_any(tenant, second.clone()).await?])
+            };
+            match both.await {
+                // The tenant may be moving.
+                Err(EngineError::UnknownTenant) => {}
+                result => return result,
+            }
         }
         let first = Box::pin(self.query_any(tenant, first)).await?;
         Ok([first, Box::pin(self.query_any(tenant, second)).await?])
@@ -481,6 +523,9 @@ impl Engine {
         self.barrier(shard).await?;
         let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
         let class = query.class();
+        if matches!(class, QueryClass::Index | QueryClass::Leader) && state.read().tenant(tenant).is_none() {
+            return Err(EngineError::UnknownTenant);
+        }
         if class == QueryClass::Index {
             return Box::pin(self.query_index(tenant, shard, query)).await;
         }
@@ -675,7 +720,8 @@ impl Engine {
             return self.inner.agent_cache.agent(tenant, agent);
         }
         let state = self.inner.replicas.state(shard)?;
-        let view = state.read().tenant(tenant)?.agent(agent)?;
+        let state = state.read();
+        let view = state.tenant(tenant).or_else(|| state.parked(tenant))?.agent(agent)?;
         Some(view.settings)
     }
 
@@ -688,7 +734,8 @@ impl Engine {
                 return self.inner.agent_cache.version(tenant, id);
             }
             let state = self.inner.replicas.state(shard)?;
-            state.read().tenant(tenant)?.resource(id)
+            let state = state.read();
+            state.tenant(tenant).or_else(|| state.parked(tenant))?.resource(id)
         })
     }
 
@@ -718,7 +765,7 @@ impl Engine {
         key: Option<IdempotencyKey>,
         name: String,
     ) -> Result<(), EngineError> {
-        let shards = self.inner.shards.all_shards().last().map_or(0, |shard| shard.0);
+        let shards = self.active_shards();
         if shards == 0 {
             return Err(EngineError::NoLeader);
         }
@@ -784,6 +831,11 @@ impl Engine {
     /// Returns the underlying Raft cluster, for status, membership changes and initialization.
     pub fn shards(&self) -> &Shards {
         &self.inner.shards
+    }
+
+    /// Returns this node's replicas.
+    pub(crate) fn replicas(&self) -> &Replicas {
+        &self.inner.replicas
     }
 
     /// Returns this node's handle to the archive.
@@ -869,6 +921,13 @@ impl Service for NodeService {
             GATEWAY => match self.engine.get().and_then(|engine| engine.inner.gateway.get().cloned()) {
                 Some(handler) => handler(body).await,
                 None => Bytes::new(),
+            },
+            TRAFFIC => match (
+                self.engine.get(),
+                codec::decode(&body, cluster::limits::FRAME_MAX_BYTES),
+            ) {
+                (Some(engine), Ok(limits)) => codec::encode(&engine.inner.traffic.report(limits)),
+                _ => Bytes::new(),
             },
             RIGHTS => {
                 codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))

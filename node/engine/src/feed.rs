@@ -52,32 +52,59 @@ pub struct Feed {
     /// A prefix of the cluster ID, included in every cursor. A restore from a backup changes it, which invalidates old
     /// cursors because event numbers may be reused.
     incarnation: String,
+    /// The time of each promotion of a standby site, in Unix milliseconds. A promotion reuses the numbers of the events
+    /// that it lost, so each one starts a timeline whose number is part of later cursors.
+    pub promotions: Vec<u64>,
 }
 
 impl Feed {
     /// Creates the converter for `tenant`. `cluster` is the cluster's ID, which ties cursors to this cluster.
-    pub fn of(tenant: TenantId, cluster: Option<impl ToString>) -> Self {
+    pub fn of(tenant: TenantId, cluster: Option<impl ToString>, promotions: Vec<u64>) -> Self {
         let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
         Self {
             tenant,
             incarnation: cluster.chars().take(8).collect(),
+            promotions,
         }
     }
 
     /// Returns the cursor from which a client resumes reading after event `number`.
     pub fn cursor(&self, number: u64) -> String {
-        format!("{}-{number}", self.incarnation)
+        format!("{}-{number}", self.prefix(self.promotions.len()))
     }
 
-    /// Returns the event number in a cursor, or `None` if the cursor has another cluster ID, for example from before a
-    /// restore.
+    fn prefix(&self, timeline: usize) -> String {
+        match timeline {
+            0 => self.incarnation.clone(),
+            _ => format!("{}t{timeline}", self.incarnation),
+        }
+    }
+
+    /// Returns an event's ID. An event that survives a promotion keeps it, so that receivers recognize a redelivery.
+    fn event_id(&self, number: u64, at_ms: u64) -> String {
+        let timeline = self.promotions.partition_point(|promoted_ms| *promoted_ms <= at_ms);
+        format!("{}-{number}", self.prefix(timeline))
+    }
+
+    /// Returns the timeline and event number in a cursor, or `None` if the cursor has another cluster ID, for example
+    /// from before a restore. The event of an earlier timeline may have been lost.
+    ///
+    /// # Errors
+    /// Returns an error if the cursor is malformed.
+    pub fn position(&self, cursor: &str) -> Result<Option<(usize, u64)>, std::num::ParseIntError> {
+        let (prefix, number) = cursor.split_once('-').unwrap_or_default();
+        let number: u64 = number.parse()?;
+        let timeline = (0..=self.promotions.len()).find(|timeline| self.prefix(*timeline) == prefix);
+        Ok(timeline.map(|timeline| (timeline, number)))
+    }
+
+    /// Returns the event number in a cursor, or `None` if the cursor predates a restore or a promotion.
     ///
     /// # Errors
     /// Returns an error if the cursor is malformed.
     pub fn number(&self, cursor: &str) -> Result<Option<u64>, std::num::ParseIntError> {
-        let (incarnation, number) = cursor.split_once('-').unwrap_or_default();
-        let number = number.parse()?;
-        Ok((incarnation == self.incarnation).then_some(number))
+        let position = self.position(cursor)?;
+        Ok(position.and_then(|(timeline, number)| (timeline == self.promotions.len()).then_some(number)))
     }
 
     /// Converts a stored feed record to its public CloudEvent.
@@ -169,7 +196,7 @@ impl Feed {
         let (kind, data) = payload.to_parts();
         FeedEvent {
             specversion: "1.0",
-            id: self.cursor(record.number),
+            id: self.event_id(record.number, record.at_ms),
             source: format!("/v1/admin/tenants/{}", self.tenant),
             kind,
             subject,
@@ -290,4 +317,21 @@ pub fn wants(types: &[String], kind: &str) -> bool {
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
     types.is_empty() || types.iter().any(is_of)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_promotion_keeps_surviving_event_ids_and_reuses_none() {
+        let before = Feed::of(TenantId(1), Some("c1"), Vec::new());
+        let after = Feed::of(TenantId(1), Some("c1"), vec![1_000]);
+        assert_eq!(after.event_id(7, 999), before.event_id(7, 999));
+        assert_ne!(after.event_id(8, 1_000), before.event_id(8, 1_000));
+        assert_eq!(after.position(&before.cursor(8)), Ok(Some((0, 8))));
+        assert_eq!(after.number(&before.cursor(8)), Ok(None));
+        assert_eq!(after.number(&after.event_id(8, 1_000)), Ok(Some(8)));
+        assert_eq!(before.position(&after.cursor(8)), Ok(None));
+    }
 }

@@ -36,6 +36,7 @@ pub mod interactive;
 pub mod measures;
 pub mod message_text;
 pub mod metadata;
+pub mod moves;
 pub mod placement;
 pub mod query;
 pub mod redaction;
@@ -47,8 +48,10 @@ pub mod rpc;
 mod samples;
 pub mod secrets;
 pub mod service;
+pub mod sites;
 pub mod store;
 pub mod subscriptions;
+pub mod traffic;
 
 pub use self::service::{AppState, Reply};
 pub use crate::engine::Engine;

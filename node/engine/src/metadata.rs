@@ -4,6 +4,9 @@
 pub mod accounts;
 mod author;
 mod backups;
+mod balancing;
+mod growth;
+pub(crate) mod moves;
 mod sso;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +29,9 @@ use tokio::sync::watch;
 use self::accounts::{AccountCommand, Accounts};
 pub use self::author::Author;
 pub use self::backups::{BackupHistory, BackupRun};
+pub use self::balancing::{BalancerSettings, BalancerUpdate, PlacementMode};
+pub use self::growth::{Growth, PendingShards, SHARDS_MAX};
+pub use self::moves::{MoveChange, MovePhase, TenantMove};
 pub use self::sso::SsoConfig;
 
 /// The ID under which [`ClusterMetadata::data_keys`] holds the cluster's own key, for data that belongs to no tenant. It
@@ -44,7 +50,7 @@ pub struct TenantRecord {
     pub name: String,
     /// The number of the shard that stores the tenant, starting at 1.
     pub shard: u32,
-    /// The generation of the tenant's shard assignment. Always 1, because tenants do not move between shards yet.
+    /// The generation of the tenant's shard assignment. It starts at 1 and increases with each move.
     pub epoch: u64,
 }
 
@@ -83,15 +89,10 @@ pub struct ClusterMetadata {
     pub backups: BackupHistory,
     /// The operator's settings for load balancing.
     pub balancer: BalancerSettings,
-}
-
-/// The cluster-wide settings for balancing by load.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BalancerSettings {
-    /// Whether leaders stay where they are and new tenants are placed by count alone.
-    pub disabled: bool,
-    /// The zone whose nodes lead whenever they can.
-    pub preferred_zone: Option<String>,
+    /// Each tenant's latest move between shards.
+    pub moves: BTreeMap<TenantId, TenantMove>,
+    /// The shards that were added after initialization.
+    pub growth: Growth,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -239,12 +240,33 @@ pub enum MetadataCommand {
         /// The run's outcome.
         run: BackupRun,
     },
+    /// Starts, advances or ends a tenant's move between shards.
+    Move {
+        /// The tenant that moves.
+        tenant: TenantId,
+        /// The change.
+        change: MoveChange,
+    },
     /// Updates the balancer's settings. Fields that are `None` stay unchanged.
-    SetBalancer {
-        /// Whether the balancer acts.
-        enabled: Option<bool>,
-        /// The preferred zone for leaders, or an empty string for none.
-        preferred_zone: Option<String>,
+    SetBalancer(BalancerUpdate),
+    /// Sets how the balancer treats a tenant. Rejected if the tenant is unknown.
+    SetPlacementMode {
+        /// The tenant's ID.
+        tenant: TenantId,
+        /// The new mode.
+        mode: PlacementMode,
+    },
+    /// Starts to create shards. Does nothing if they exist, or if others are being created.
+    AddShards {
+        /// The number of tenant shards so far.
+        existing: u32,
+        /// The shards to create.
+        pending: PendingShards,
+    },
+    /// Opens the pending shards to tenants.
+    ActivateShards {
+        /// The highest pending shard. With any other number, the command does nothing.
+        last: u32,
     },
 }
 
@@ -277,6 +299,23 @@ impl ClusterMetadata {
         self.tenants.get(&tenant).map(|place| ShardId(place.shard))
     }
 
+    /// Returns the shard that will store a tenant if its running move, if any, completes.
+    pub fn destination(&self, record: &TenantRecord) -> u32 {
+        match self.moves.get(&record.tenant) {
+            Some(last) if !matches!(last.phase, MovePhase::RollingBack | MovePhase::RolledBack) => last.to,
+            _ => record.shard,
+        }
+    }
+
+    /// Returns the shards that hold an isolated tenant or are about to.
+    pub fn reserved_shards(&self) -> BTreeSet<u32> {
+        let modes = self.balancer.modes.iter();
+        modes
+            .filter(|(_, mode)| **mode == PlacementMode::Isolated)
+            .filter_map(|(tenant, _)| Some(self.destination(self.tenants.get(tenant)?)))
+            .collect()
+    }
+
     /// Returns a tenant's token keys, ordered by ID.
     pub fn keys_of(&self, tenant: TenantId) -> impl Iterator<Item = &TenantKey> {
         let from = self.keys.range((tenant, String::new())..);
@@ -303,6 +342,9 @@ impl ClusterMetadata {
                 shards,
                 busy,
             } => self.put_tenant(tenant, name, shards, &busy),
+            MetadataCommand::Move { tenant, change } => self
+                .change_move(tenant, change)
+                .map_or_else(MetadataReply::Refused, |()| MetadataReply::Done),
             MetadataCommand::PutKey { tenant, key } => self.put_key(tenant, key),
             MetadataCommand::RemoveKey { tenant, kid } => {
                 if self.keys.remove(&(tenant, kid.clone())).is_none() {
@@ -334,6 +376,7 @@ impl ClusterMetadata {
                 if let Some(record) = self.tenants.get(&tenant) {
                     self.deleted.insert(tenant, record.shard);
                     self.retain_tenants(|id| id != tenant);
+                    self.end_move_if_deleted(tenant);
                 }
                 MetadataReply::Done
             }
@@ -358,16 +401,26 @@ impl ClusterMetadata {
                 self.backups.record(finished_at_ms, run);
                 MetadataReply::Done
             }
-            MetadataCommand::SetBalancer {
-                enabled,
-                preferred_zone,
-            } => {
-                if let Some(enabled) = enabled {
-                    self.balancer.disabled = !enabled;
+            MetadataCommand::SetBalancer(update) => {
+                self.balancer.update(update);
+                MetadataReply::Done
+            }
+            MetadataCommand::SetPlacementMode { tenant, mode } => {
+                if !self.tenants.contains_key(&tenant) {
+                    return MetadataReply::Refused(Rejection::UnknownTenant);
                 }
-                if let Some(zone) = preferred_zone {
-                    self.balancer.preferred_zone = (!zone.is_empty()).then_some(zone);
+                match mode {
+                    PlacementMode::Auto => _ = self.balancer.modes.remove(&tenant),
+                    _ => _ = self.balancer.modes.insert(tenant, mode),
                 }
+                MetadataReply::Done
+            }
+            MetadataCommand::AddShards { existing, pending } => {
+                self.growth.begin(existing, pending);
+                MetadataReply::Done
+            }
+            MetadataCommand::ActivateShards { last } => {
+                self.growth.activate(last);
                 MetadataReply::Done
             }
             MetadataCommand::SetZone { node, zone } => {
@@ -442,6 +495,7 @@ impl ClusterMetadata {
     /// Removes everything that belongs to the tenants for which `keep` returns `false`.
     fn retain_tenants(&mut self, keep: impl Fn(TenantId) -> bool) {
         self.quotas.retain(|id, _| keep(*id));
+        self.balancer.modes.retain(|id, _| keep(*id));
         self.tenants.retain(|id, _| keep(*id));
         self.keys.retain(|(id, _), _| keep(*id));
         self.data_keys.retain(|id, _| keep(*id));
@@ -466,7 +520,8 @@ impl ClusterMetadata {
             place.name = name;
             return MetadataReply::Placed(place.clone());
         }
-        let mut held = vec![0usize; shards.max(1) as usize];
+        let reserved = self.reserved_shards();
+        let mut held = vec![0usize; self.growth.active_or(shards).max(1) as usize];
         for place in self.tenants.values() {
             if let Some(count) = held.get_mut(place.shard as usize - 1) {
                 *count += 1;
@@ -475,7 +530,10 @@ impl ClusterMetadata {
         let fewest = held
             .iter()
             .enumerate()
-            .min_by_key(|&(at, count)| (busy.contains(&(at as u32 + 1)), count))
+            .min_by_key(|&(at, count)| {
+                let shard = at as u32 + 1;
+                (reserved.contains(&shard), busy.contains(&shard), count)
+            })
             .map_or(0, |(at, _)| at);
         let place = TenantRecord {
             tenant,
@@ -624,6 +682,7 @@ pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn 
     host.restore(whole)?;
     let mut state = ClusterMetadata::clone(&host.own);
     state.retain_tenants(|id| id == tenant);
+    state.moves.retain(|id, _| *id == tenant);
     state.accounts.end_all_sessions();
     state.backups = BackupHistory::default();
     host.show(state);

@@ -20,6 +20,7 @@ use crate::actors::telemetry::ActorMetrics;
 use crate::metadata::{METADATA_SHARD, MetadataStateMachine, SharedMetadata};
 use crate::query::ReadPool;
 use crate::store::applied_events::EventFeed;
+use crate::store::journal::Journals;
 use crate::store::state_machine::{ShardStateMachine, SharedState};
 use crate::subscriptions::Subscriptions;
 
@@ -45,6 +46,7 @@ struct Inner {
 struct Replica {
     state: SharedState,
     feed: EventFeed,
+    journals: Journals,
     supervisor: Option<Mailbox<SupervisorMessage>>,
 }
 
@@ -92,16 +94,16 @@ impl Replicas {
             Replica {
                 state: Arc::new(RwLock::new(State::new())),
                 feed: EventFeed::default(),
+                journals: Journals::default(),
                 supervisor: None,
             }
         });
         *replica.state.write() = State::new();
         let rights = self.inner.rights.clone();
-        Box::new(ShardStateMachine::new(
-            replica.state.clone(),
-            replica.feed.clone(),
-            rights,
-        ))
+        Box::new(
+            ShardStateMachine::new(replica.state.clone(), replica.feed.clone(), rights)
+                .with_journals(replica.journals.clone()),
+        )
     }
 
     /// Starts a supervisor for each tenant shard when its replica opens. Runs until the future is dropped.
@@ -140,6 +142,14 @@ impl Replicas {
     /// Returns the state of a tenant shard, or `None` if this node has never opened a replica of it.
     pub fn state(&self, shard: ShardId) -> Option<SharedState> {
         self.inner.parts.read().get(&shard).map(|replica| replica.state.clone())
+    }
+
+    /// Returns the state of a tenant shard together with the journals that its state machine writes.
+    pub(crate) fn journals(&self, shard: ShardId) -> Option<(SharedState, Journals)> {
+        let parts = self.inner.parts.read();
+        parts
+            .get(&shard)
+            .map(|replica| (replica.state.clone(), replica.journals.clone()))
     }
 
     /// Returns the states of all tenant shards that this node has opened.

@@ -57,6 +57,10 @@ pub const ARCHIVE: u16 = 1020;
 /// request and the reply.
 pub const GATEWAY: u16 = 1030;
 
+/// The RPC that reports the tenants' traffic through a node. It takes optional `TenantLimits` and returns a
+/// `TrafficReport`.
+pub const TRAFFIC: u16 = 1012;
+
 /// A function that answers [`GATEWAY`] calls.
 pub type GatewayHandler = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
 

@@ -308,6 +308,29 @@ impl Subscriptions {
         }
     }
 
+    /// Registers a tenant's subscriptions with its new shard. Its sockets then read what they have missed.
+    pub(crate) fn tenant_moved(&self, tenant: TenantId) {
+        let mut followers = self.inner.followers.lock();
+        let left: Vec<Key> = followers
+            .shards
+            .values_mut()
+            .flat_map(|shard| shard.withdraw(tenant))
+            .collect();
+        for key in left {
+            // The previous shard may not have recorded the departure yet.
+            if let Some(listening) = self.record_change(key, &mut followers) {
+                listening.came.insert(key);
+            }
+        }
+        let keys = followers.by_key.iter().filter(|(key, _)| key.0 == tenant);
+        let joined = keys.flat_map(|(key, all)| all.iter().map(|one| (*key, one.number, one.listen_as)));
+        for (key, number, listen_as) in joined.collect::<Vec<_>>() {
+            if let Some(listening) = self.record_change(key, &mut followers) {
+                listening.record_join(key, number, listen_as);
+            }
+        }
+    }
+
     fn next_number(&self) -> u64 {
         self.inner.numbers.fetch_add(1, Ordering::Relaxed)
     }

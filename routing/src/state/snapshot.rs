@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::idempotency::{Unpacked, Window, WindowKey};
+use super::moves::ShardMove;
 use super::report::Report;
 use super::rows::agent::Agent;
 use super::rows::queue::Queue;
@@ -42,6 +43,8 @@ const FRAME_MAX_BYTES: u32 = 64 << 20;
 #[derive(Clone, Debug)]
 pub struct CapturedState {
     pub(crate) tenants: Vec<(TenantId, TenantRows)>,
+    pub(crate) parked: Vec<(TenantId, TenantRows)>,
+    pub(crate) moves: BTreeMap<TenantId, ShardMove>,
     pub(crate) index: u64,
     pub(crate) at_ms: Millis,
     pub(crate) digest: u64,
@@ -54,12 +57,15 @@ struct Header {
     at_ms: Millis,
     digest: u64,
     tenants: u64,
+    parked: u64,
+    moves: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 struct TenantHeader {
     id: TenantId,
     name: Arc<str>,
+    residence: crate::residence::Residence,
     arrivals: u64,
     imports: u64,
     last_number: u64,
@@ -126,11 +132,18 @@ impl CapturedState {
             at_ms: self.at_ms,
             digest: self.digest,
             tenants,
+            parked: self.parked.len() as u64,
+            moves: self.moves.len() as u64,
         })?;
-        for (id, stored) in &self.tenants {
+        for (id, known) in &self.moves {
+            out.frame(&(id, known, known.parts.len() as u64))?;
+            known.parts.iter().try_for_each(|part| out.frame(part))?;
+        }
+        for (id, stored) in self.parked.iter().chain(&self.tenants) {
             out.frame(&TenantHeader {
                 id: *id,
                 name: stored.name.clone(),
+                residence: stored.residence,
                 arrivals: stored.arrivals,
                 imports: stored.imports,
                 last_number: stored.last_number,
@@ -224,6 +237,13 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
         )));
     }
     let header: Header = source.frame()?;
+    let mut moves = BTreeMap::new();
+    for _ in 0..header.moves {
+        let (id, mut known, parts): (TenantId, ShardMove, u64) = source.frame()?;
+        known.parts = (0..parts).map(|_| source.frame()).collect::<io::Result<_>>()?;
+        moves.insert(id, known);
+    }
+    let parked = (0..header.parked).map(|_| source.tenant()).collect::<io::Result<_>>()?;
     let mut tenants = Vec::new();
     let mut last = None;
     for _ in 0..header.tenants {
@@ -242,6 +262,8 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     }
     Ok(CapturedState {
         tenants,
+        parked,
+        moves,
         index: header.index,
         at_ms: header.at_ms,
         digest: header.digest,
@@ -510,6 +532,7 @@ impl FrameReader<'_> {
         }
         let stored = TenantRows {
             name: header.name,
+            residence: header.residence,
             arrivals: header.arrivals,
             imports: header.imports,
             last_number: header.last_number,

@@ -26,7 +26,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::effect::Effects;
 use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
-use super::sink::{Changes, Sink, Sinks, Subscription};
+use super::sink::{Changes, PerTenant, Sink, Sinks, Subscription};
 use super::supervisor_mailbox::SupervisorMessage;
 use crate::store::applied_events::EventBatch;
 
@@ -51,6 +51,10 @@ pub struct Consumer {
     /// A per-resource lock that keeps a restarted subscription from running until its predecessor has finished any
     /// delivery in progress.
     exclusive: KeyedMutex<(TenantId, SubscriptionKey)>,
+    /// A token that each of a tenant's subscriptions and side effects holds while it runs.
+    activity: PerTenant<()>,
+    /// The tenants whose subscriptions are stopped for a move.
+    suspended: Mutex<BTreeSet<TenantId>>,
 }
 
 /// The index of a sink and the resource that it serves. Several sinks can serve the same resource.
@@ -88,6 +92,8 @@ impl Consumer {
             batches: broadcast::Sender::new(BATCHES_MAX),
             subscribed: Mutex::default(),
             exclusive: KeyedMutex::new(),
+            activity: PerTenant::default(),
+            suspended: Mutex::default(),
         });
         let worker = consumer.clone();
         consumer
@@ -101,10 +107,27 @@ impl Consumer {
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
         let is_relevant = |one: &TenantEvent| affects_subscriptions(&one.event) || subscribed.contains(&one.tenant);
-        for batch in batches.iter().filter(|batch| batch.events.iter().any(is_relevant)) {
+        for batch in batches
+            .iter()
+            .filter(|batch| batch.moved.is_some() || batch.events.iter().any(is_relevant))
+        {
             // There is no receiver while the consumer restarts, and it then reads the state.
             let _ = self.batches.send(batch.clone());
         }
+    }
+
+    /// Returns whether any of the tenant's subscriptions or side effects is still running.
+    pub fn has_effects(&self, tenant: TenantId) -> bool {
+        Arc::strong_count(&self.activity.get_or_create(tenant, || ())) > 1
+    }
+
+    /// Returns whether the tenant's sinks must not run, because it is about to be frozen or belongs to another shard.
+    fn must_suspend(&self, tenant: TenantId) -> bool {
+        let metadata = self.leader.directory.read();
+        metadata.is_cutting_over(tenant)
+            || metadata
+                .shard_of(tenant)
+                .is_some_and(|shard| shard != self.leader.shard)
     }
 
     async fn run(self: Arc<Self>) {
@@ -127,12 +150,31 @@ impl Consumer {
                 }
                 // The cluster metadata records which agents are disabled.
                 Ok(()) = metadata_changes.changed() => {
+                    self.follow_moves(&mut tenants);
                     for tenant in tenants.keys() {
                         self.notify(*tenant, Changes::default(), &tenants);
                     }
                 }
             }
         }
+    }
+
+    /// Stops the subscriptions of tenants that have entered a cutover, and starts those of tenants that have left one.
+    fn follow_moves(self: &Arc<Self>, tenants: &mut Tenants) {
+        let mut changed = std::mem::take(&mut *self.suspended.lock());
+        changed.extend(tenants.keys().filter(|tenant| self.must_suspend(**tenant)));
+        for tenant in changed {
+            self.reload(tenant, tenants);
+        }
+    }
+
+    fn reload(self: &Arc<Self>, tenant: TenantId, tenants: &mut Tenants) {
+        self.reconcile(tenant, tenants);
+        let changes = Changes {
+            conversations: Vec::new(),
+            overflowed: true,
+        };
+        self.notify(tenant, changes, tenants);
     }
 
     /// Waits until the data written by log entry `index` can be read from storage. This is needed because events are
@@ -143,19 +185,18 @@ impl Consumer {
 
     async fn resynchronize(self: &Arc<Self>, tenants: &mut Tenants) {
         self.wait_for_rows(self.leader.feed.last_index()).await;
-        let all: Vec<TenantId> = self.leader.state.read().tenants().map(|(id, _)| id).collect();
+        let all: BTreeSet<TenantId> = self.leader.state.read().tenants().map(|(id, _)| id).collect();
+        tenants.retain(|tenant, _| all.contains(tenant));
         for tenant in all {
-            self.reconcile(tenant, tenants);
-            let changes = Changes {
-                conversations: Vec::new(),
-                overflowed: true,
-            };
-            self.notify(tenant, changes, tenants);
+            self.reload(tenant, tenants);
         }
     }
 
     async fn dispatch(self: &Arc<Self>, batch: &EventBatch, tenants: &mut Tenants) {
         self.wait_for_rows(batch.index).await;
+        if let Some(tenant) = batch.moved {
+            return self.reload(tenant, tenants);
+        }
         let mut reconfigured = BTreeSet::new();
         let mut changed: HashMap<TenantId, Changes> = HashMap::new();
         for TenantEvent { tenant, event } in &batch.events {
@@ -184,7 +225,13 @@ impl Consumer {
     /// Starts, restarts and stops a tenant's subscriptions to match its current configuration, such as its webhooks and
     /// channel accounts.
     fn reconcile(self: &Arc<Self>, tenant: TenantId, tenants: &mut Tenants) {
-        let wanted = self.resources(tenant);
+        // Taken before the check, so that a move that finds no holder knows that no subscription is about to start.
+        let activity = self.activity.get_or_create(tenant, || ());
+        let mut wanted = self.resources(tenant);
+        if !wanted.is_empty() && self.must_suspend(tenant) {
+            self.suspended.lock().insert(tenant);
+            wanted.clear();
+        }
         if wanted.is_empty() {
             tenants.remove(&tenant);
             return;
@@ -209,6 +256,7 @@ impl Consumer {
                         effects: Effects {
                             supervisor: self.supervisor.clone(),
                             term_ended: self.leader.ended.clone(),
+                            activity: Arc::downgrade(&activity),
                             tenant,
                             kind: self.sinks[*sink_index].kind(),
                             destination: Arc::new(resource.clone()),
@@ -219,8 +267,9 @@ impl Consumer {
                         stop: stop.clone(),
                     };
                     let supervised = self.clone().supervise(*sink_index, subscription);
-                    let term_ended = self.leader.ended.clone();
+                    let (term_ended, activity) = (self.leader.ended.clone(), activity.clone());
                     tokio::spawn(async move {
+                        let _activity = activity;
                         // One more poll after the term would record its canceled effects as never started.
                         tokio::select! {
                             biased;

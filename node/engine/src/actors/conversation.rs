@@ -28,6 +28,8 @@ pub const ACTOR_TYPE: &str = "conversation";
 
 /// How long a disconnected customer has to reconnect before being marked as gone. It is long enough for a page reload.
 const CUSTOMER_GRACE: Duration = Duration::from_secs(2);
+/// The delay before a change of the customer's presence is tried again while the tenant moves.
+const MOVE_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long an idle conversation actor keeps running after its last side effect. Side effects come in bursts, so this
 /// avoids repeated starts.
 const LINGER: Duration = Duration::from_secs(5);
@@ -268,6 +270,17 @@ impl Actor for Conversation {
                 let (tenant, what) = (self.tenant, WirePushKind::Signal(self.conversation, who, signal));
                 let nodes = state.nodes.keys().copied();
                 self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            // A tenant that is moving cannot record the customer's presence now, but may be served here afterward.
+            later @ (ConversationMessage::CustomerConnected(_) | ConversationMessage::CustomerGraceOver(_))
+                if self.leader.state.read().parked(self.tenant).is_some() =>
+            {
+                let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
+                tokio::spawn(async move {
+                    tokio::time::sleep(MOVE_RETRY_DELAY).await;
+                    // The actor may have stopped in the meantime.
+                    let _ = mailbox.post(later);
+                });
             }
             ConversationMessage::CustomerConnected(coming) => {
                 if coming == state.absences && state.customers() > 0 {

@@ -5,7 +5,7 @@
 //! unfinished side effect.
 
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -40,6 +40,8 @@ pub struct Effects {
     pub(super) supervisor: Mailbox<SupervisorMessage>,
     pub(super) term_ended: CancellationToken,
     pub(super) tenant: TenantId,
+    /// The token that a move of the tenant waits for. An effect holds it, because it can outlive its subscription.
+    pub(super) activity: Weak<()>,
     pub(super) kind: &'static str,
     pub(super) destination: Arc<ResourceId>,
 }
@@ -78,6 +80,7 @@ impl Effects {
     ) -> Result<T, EffectError> {
         let (reply, result) = oneshot::channel();
         let (pending, term_ended) = (Pending::new(self.kind), self.term_ended.clone());
+        let activity = self.activity.upgrade();
         let work = async move {
             tokio::select! {
                 biased;
@@ -87,7 +90,7 @@ impl Effects {
                     let _ = reply.send(outcome);
                 }
             }
-            drop(pending);
+            drop((pending, activity));
         };
         let effect = Effect {
             destination: self.destination.clone(),

@@ -252,7 +252,42 @@ impl ShardSupervisor {
         }
     }
 
+    /// Stops or starts a tenant's routing after a step of its move, without disturbing the shard's other tenants. The
+    /// actors of its conversations and agents stay for as long as they have listeners.
+    async fn tenant_moved(&self, tenant: TenantId, state: &mut SupervisorState) {
+        let Some(actors) = &mut state.actors else { return };
+        if let Some(manager) = actors.queue_managers.remove(&tenant) {
+            manager.actor().stop(None);
+        }
+        let signed_in: Vec<Followed> = {
+            let shared = self.state.read();
+            let Some(served) = shared.tenant(tenant) else { return };
+            actors.measures = EventMetrics::of(&shared);
+            let agents = served.agents().filter(|agent| agent.presence != Presence::Offline);
+            agents.map(|agent| Followed::Agent(agent.agent)).collect()
+        };
+        let (running, missing): (Vec<_>, Vec<_>) = signed_in
+            .into_iter()
+            .partition(|agent| actors.has_actor(tenant, *agent));
+        for agent in running {
+            // An agent may have reconnected while the tenant was frozen.
+            let mut nodes = actors.nodes.iter();
+            let connected = nodes.find_map(|(node, listening)| Some((*node, *listening.counts.get(&(tenant, agent))?)));
+            if let Some((node, listeners)) = connected {
+                actors.notify_listeners(tenant, agent, node, listeners);
+            }
+        }
+        actors.leader.tenant_added.notify_one();
+        self.start_queue_manager(tenant, state).await;
+        for agent in missing {
+            self.start_followed(tenant, agent, state).await;
+        }
+    }
+
     async fn batch(&self, batch: Arc<EventBatch>, state: &mut SupervisorState) {
+        if let Some(tenant) = batch.moved {
+            return Box::pin(self.tenant_moved(tenant, state)).await;
+        }
         let Some(actors) = &mut state.actors else { return };
         // Transcript entries and read cursors do not affect routing, so they do not wake a queue manager.
         let deciding = batch
@@ -267,6 +302,7 @@ impl ShardSupervisor {
         for tenant in tenants {
             match actors.queue_managers.get(&tenant) {
                 Some(manager) => lost |= manager.post(QueueManagerMessage::Events(batch.clone())).is_err(),
+                None if self.state.read().tenant(tenant).is_none() => {}
                 None => unknown.push(tenant),
             }
         }
@@ -521,6 +557,12 @@ impl Actor for ShardSupervisor {
                 if let Some(manager) = state.actors.as_ref().and_then(|c| c.queue_managers.get(&tenant)) {
                     // A full mailbox drops the request and its reply channel, which the caller sees as an error.
                     let _ = manager.post(question);
+                }
+            }
+            SupervisorMessage::HasEffects(tenant, reply) => {
+                if let Some(actors) = &state.actors {
+                    // The caller may have stopped waiting for the reply.
+                    let _ = reply.send(actors.consumer.has_effects(tenant));
                 }
             }
             SupervisorMessage::Tick => self.tick(state),

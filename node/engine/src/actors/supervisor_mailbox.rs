@@ -42,6 +42,8 @@ pub enum SupervisorMessage {
     RestartAgent(TenantId, AgentId, ActorId),
     /// A request to forward to a tenant's queue manager.
     Ask(TenantId, QueueManagerMessage),
+    /// Asks whether any of a tenant's subscriptions or side effects is still running.
+    HasEffects(TenantId, oneshot::Sender<bool>),
     /// A periodic timer that expires unresponsive nodes, updates metrics and checks a sample of the state for
     /// consistency.
     Tick,

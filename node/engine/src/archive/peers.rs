@@ -100,6 +100,19 @@ impl Peers {
         replica.map(|replica| replica.voters).unwrap_or_default()
     }
 
+    /// Returns the reachable replicas of a tenant's shard at the standby site.
+    pub(super) fn standbys(&self, tenant: TenantId) -> Vec<NodeId> {
+        let Some(sites) = self.shards.site_status() else {
+            return Vec::new();
+        };
+        let shard = self.shard_of(tenant);
+        let mut replicas = self.shards.status().shards.into_iter();
+        let replica = replicas.find(|replica| Some(replica.shard) == shard);
+        let learners = replica.map(|replica| replica.learners).unwrap_or_default();
+        let standbys = crate::sites::nodes_with_role(&sites, cluster::sites::SiteRole::Standby);
+        standbys.filter(|node| learners.contains(node)).collect()
+    }
+
     pub(super) fn other_voters(&self, tenant: TenantId) -> Vec<NodeId> {
         let mut voters = self.voters(tenant);
         voters.retain(|node| *node != self.shards.node());

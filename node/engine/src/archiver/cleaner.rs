@@ -10,6 +10,7 @@ use routing::archive::{ADD_WITHIN_MS, Catalog, ObjectId};
 use routing::command::Command;
 use routing::ids::{Millis, TenantId};
 use runtime::metrics;
+use runtime::object_store::{Deletion, DeletionKind};
 
 use super::fetcher::is_responsible;
 use super::{RETRY_DELAY, Settings, TICK, report_failure};
@@ -111,7 +112,7 @@ impl Cleanup {
     async fn delete_unused(&mut self, engine: &Engine, tenant: &LocalTenant, settings: Settings) -> anyhow::Result<()> {
         // The grace period lets reads finish, and lets replicas that are behind apply the removal.
         let (now, grace) = (Instant::now(), settings.first_pass());
-        if !self.observe(tenant.index, &tenant.catalog, now + grace) {
+        if !self.observe(tenant.residence.position(tenant.index), &tenant.catalog, now + grace) {
             return Ok(());
         }
         if !is_responsible(engine, tenant) {
@@ -187,7 +188,11 @@ impl Cleanup {
             }
             // A replica that is being rebuilt has no rows either, so the leader has the last word.
             let voters = shards.voters().await;
-            if voters.get(&shard).is_none_or(|voters| voters.contains(&shards.node())) {
+            // Until a move has finished, the nodes of both shards need their copies.
+            engine.refresh_metadata().await?;
+            let metadata = engine.metadata();
+            let is_moving = metadata.running_move(tenant).is_some() || metadata.shard_of(tenant) != Some(shard);
+            if is_moving || voters.get(&shard).is_none_or(|voters| voters.contains(&shards.node())) {
                 self.retry_at = Instant::now() + RETRY_DELAY;
                 return Ok(());
             }
@@ -206,10 +211,21 @@ async fn delete(engine: &Engine, tenant: TenantId, ids: &[ObjectId]) -> anyhow::
     if !ids.is_empty() && engine.archive().is_store_held().await {
         return Ok(false);
     }
+    if !ids.is_empty() && engine.archive().store().is_shared() && !crate::sites::may_delete_shared(engine.shards()) {
+        return Ok(false);
+    }
     for id in ids {
         fail::fail_point!("archive::deleting", |_| Err(anyhow::anyhow!(
             "failpoint archive::deleting"
         )));
+        if let Some(preserve) = engine.archive().before_delete().get() {
+            let deletion = Deletion {
+                kind: DeletionKind::ArchiveObject,
+                store: engine.archive().store().objects().clone(),
+                path: ::archive::Store::path(tenant, *id),
+            };
+            preserve(deletion).await?;
+        }
         engine.archive().store().delete(tenant, *id).await?;
         metrics::archive::object_deleted();
     }

@@ -40,7 +40,10 @@ pub(super) async fn run(engine: Engine) {
 pub(super) async fn seal(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
     // An entry reaches the state before its rows reach the store.
     let applied = engine.shards().wait_until_applied(tenant.shard, tenant.index).await;
-    let (index, at_ms) = (applied.ok_or(EngineError::NoLeader)?, tenant.at_ms);
+    let (index, at_ms) = (
+        tenant.residence.position(applied.ok_or(EngineError::NoLeader)?),
+        tenant.at_ms,
+    );
     let now_ms = runtime::clock::now_ms();
     let due = move |replica: &Replica<'_>| sealing::due_days(replica, index, now_ms);
     let mut damaged = None;
@@ -83,6 +86,7 @@ async fn publish(
     let object = archive
         .publish(tenant.id, sealed.kind, sealed.index, items, bytes)
         .await?;
+    engine.ensure_still_leads(tenant)?;
     let id = object.id;
     let update = Command::UpdateArchive {
         add: vec![object],
@@ -109,8 +113,7 @@ fn into_container(mut sealed: Sealed) -> (Sealed, Bytes) {
 
 /// Removes the rows that objects have replaced, unless a backup runs or the object has yet to reach this node.
 async fn remove_rows(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
-    let (archive, rows) = (engine.archive().clone(), engine.shards().rows());
-    let (shard, id) = (tenant.shard, tenant.id);
+    let (archive, id) = (engine.archive().clone(), tenant.id);
     let remove = move |replica: &Replica<'_>| -> Result<(), EngineError> {
         loop {
             let replaced = sealing::replaced_rows(replica)?.into_iter();
@@ -121,7 +124,7 @@ async fn remove_rows(engine: &Engine, tenant: &LocalTenant) -> Result<(), Engine
             if evictions.is_empty() || archive.is_held() {
                 return Ok(());
             }
-            match rows.evict_all(shard, &evictions).map_err(internal)? {
+            match replica.rows.evict_all(&evictions).map_err(internal)? {
                 0 => return Ok(()),
                 removed => metrics::archive::rows_removed(removed),
             }

@@ -76,12 +76,11 @@ pub(super) async fn purge(
     is_thorough: bool,
     clean: &mut CleanSegments,
 ) -> Result<(), EngineError> {
-    let (rows, place) = (engine.shards().rows(), (tenant.shard, tenant.id));
     let select = move |replica: &Replica<'_>| {
         let catalog = replica.catalog()?;
         let mut redacted: BTreeMap<_, Vec<ConversationId>> = BTreeMap::new();
         if is_thorough {
-            each_page(rows.as_ref(), place, REPLACEMENTS, |page| {
+            each_page(replica, REPLACEMENTS, |page| {
                 for (id, index) in page {
                     for object in catalog.containing(id).filter(|object| object.index < index) {
                         redacted.entry(object.id).or_default().push(id);
@@ -166,13 +165,14 @@ pub(super) async fn rewrite(
     }
     fail::fail_point!("archive::rewriting", |_| Err(EngineError::ArchiveBusy));
     let index = covered_index(engine, tenant).await?;
-    let (rows, shard, tenant_id) = (engine.shards().rows(), tenant.shard, tenant.id);
+    let tenant_id = tenant.id;
     let build = move |replica: &Replica<'_>| {
         let has_rows = |id| -> Result<bool, EngineError> {
             let prefix = conversation_key(tenant_id, id);
             for table in [CLOSED, FEEDBACK, ENTRIES] {
-                if !rows
-                    .versions(shard, table, &prefix, &end_of(&prefix), 1)
+                if !replica
+                    .rows
+                    .versions(table, &prefix, &end_of(&prefix), 1)
                     .map_err(internal)?
                     .is_empty()
                 {

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use cluster::state_machine::ShardId;
-use cluster::storage::{Eviction, RowStore};
+use cluster::storage::Eviction;
 use routing::archive::Catalog;
 use routing::ids::{ConversationId, TenantId};
 use routing::keys::Keys;
@@ -82,18 +81,11 @@ impl Progress {
             return Ok(true);
         }
         let sweeps_contacts = sweeps && !self.swept_contacts.ptr_eq(&tenant.keys);
-        let (archive, rows, shard, id) = (
-            engine.archive().clone(),
-            engine.shards().rows(),
-            tenant.shard,
-            tenant.id,
-        );
+        let (archive, id) = (engine.archive().clone(), tenant.id);
         let remove = move |replica: &Replica<'_>| {
             let removal = RowRemoval {
                 replica,
                 archive: &archive,
-                rows: rows.as_ref(),
-                shard,
                 tenant: id,
             };
             let mut is_complete = removal.conversations(CLOSED)? & removal.conversations(FEEDBACK)?;
@@ -119,8 +111,6 @@ impl Progress {
 struct RowRemoval<'a> {
     replica: &'a Replica<'a>,
     archive: &'a Archive,
-    rows: &'a dyn RowStore,
-    shard: ShardId,
     tenant: TenantId,
 }
 
@@ -132,7 +122,7 @@ impl RowRemoval<'_> {
             .replica
             .with_tenant(|of| (of.keys().clone(), of.archive().clone()))?;
         let (mut is_complete, mut unreadable) = (true, None);
-        each_page(self.rows, (self.shard, self.tenant), table, |page| {
+        each_page(self.replica, table, |page| {
             let mut evictions = Vec::new();
             for (id, index) in page {
                 let eviction = |table, up_to_index| Eviction {
@@ -198,7 +188,7 @@ impl RowRemoval<'_> {
         };
         // Erasing the contact must still find the conversations that quote this one.
         let prefix = conversation_key(self.tenant, id);
-        let copies = self.rows.scan(self.shard, DERIVED, &prefix, &end_of(&prefix), 1);
+        let copies = self.replica.rows.scan(DERIVED, &prefix, &end_of(&prefix), 1);
         Ok(copies.map_err(internal)?.is_empty())
     }
 
@@ -208,7 +198,7 @@ impl RowRemoval<'_> {
         let (until, mut pacer) = (end_of(&from), Pacer::default());
         loop {
             pacer.pace();
-            let found = self.rows.versions(self.shard, table, &from, &until, PAGE_ROWS);
+            let found = self.replica.rows.versions(table, &from, &until, PAGE_ROWS);
             let (found, mut evictions) = (found.map_err(internal)?, Vec::new());
             for row in &found {
                 if is_unused(&row.key)? {
@@ -237,7 +227,7 @@ impl RowRemoval<'_> {
         }
         if !evictions.is_empty() {
             fail::fail_point!("archive::evicting", |_| Err(internal("failpoint archive::evicting")));
-            metrics::archive::rows_removed(self.rows.evict_all(self.shard, evictions).map_err(internal)?);
+            metrics::archive::rows_removed(self.replica.rows.evict_all(evictions).map_err(internal)?);
         }
         Ok(true)
     }

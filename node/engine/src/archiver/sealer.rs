@@ -5,7 +5,6 @@ use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use cluster::state_machine::ShardId;
-use cluster::storage::RowStore;
 use futures::StreamExt;
 use routing::archive::partition_of;
 use routing::ids::{ConversationId, Millis, TenantId};
@@ -163,9 +162,7 @@ impl Progress {
         if !is_forced && (!has_news || Instant::now() < not_before) {
             return Ok(false);
         }
-        let (rows, place) = (engine.shards().rows(), (tenant.shard, tenant.id));
-        let survey = move |replica: &Replica<'_>| unsealed(replica, rows.as_ref(), place);
-        let (ids, bytes) = engine.read_local(tenant.id, survey).await?;
+        let (ids, bytes) = engine.read_local(tenant.id, unsealed).await?;
         let interval = Duration::from_millis(settings.seal_after_ms / 10).min(SURVEY_INTERVAL_MAX);
         self.surveyed = (tenant.index, Instant::now() + interval);
         self.unsealed = ids.len();
@@ -260,14 +257,10 @@ impl Progress {
 
 /// Returns the conversations that have left memory and have rows that no segment covers, with an estimate of the size
 /// of those rows.
-fn unsealed(
-    replica: &Replica<'_>,
-    rows: &dyn RowStore,
-    (shard, tenant): (ShardId, TenantId),
-) -> Result<(BTreeSet<ConversationId>, u64), EngineError> {
+fn unsealed(replica: &Replica<'_>) -> Result<(BTreeSet<ConversationId>, u64), EngineError> {
     let (catalog, mut ids) = (replica.catalog()?, BTreeSet::new());
     for table in [CLOSED, FEEDBACK] {
-        each_page(rows, (shard, tenant), table, |page| {
+        each_page(replica, table, |page| {
             for (id, index) in page {
                 if ids.contains(&id) || replica.keys().is_erased(id) || is_in_memory(replica, id)? {
                     continue;
@@ -290,10 +283,8 @@ fn unsealed(
     for id in ids.iter().step_by(ids.len() / SAMPLE + 1) {
         sampled += 1;
         for table in [CLOSED, ENTRIES] {
-            bytes += rows
-                .count(shard, table, &conversation_key(tenant, *id))
-                .map_err(internal)?
-                .1;
+            let prefix = conversation_key(replica.rows.tenant, *id);
+            bytes += replica.rows.count(table, &prefix).map_err(internal)?.1;
         }
     }
     let estimate = bytes / sampled.max(1) * ids.len() as u64;

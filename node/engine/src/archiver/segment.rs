@@ -85,12 +85,12 @@ impl SegmentBuilder {
     }
 }
 
-/// Returns a log index whose rows are all in the row store. Take it before reading the rows of a segment.
+/// Returns a position whose rows are all in the row store. Take it before reading the rows of a segment.
 ///
 /// The state's own index would not do, because an entry reaches the state before its rows reach the store.
 pub(super) async fn covered_index(engine: &Engine, tenant: &LocalTenant) -> Result<u64, EngineError> {
     let applied = engine.shards().wait_until_applied(tenant.shard, 0).await;
-    applied.ok_or(EngineError::NoLeader)
+    Ok(tenant.residence.position(applied.ok_or(EngineError::NoLeader)?))
 }
 
 /// Publishes a segment that covers the rows up to `index`, and puts it in the place of the objects in `remove`.
@@ -108,6 +108,7 @@ pub(super) async fn commit(
             .archive()
             .publish(tenant.id, segment.kind, index, segment.items, segment.bytes);
         add.push(published.await?);
+        engine.ensure_still_leads(tenant)?;
         rekeyed = segment.rekeyed;
     } else if remove.is_empty() {
         return Ok(());

@@ -1,9 +1,7 @@
 //! Finds out, from the rows in sled alone, which conversations are sealed and which are not.
 
-use cluster::state_machine::ShardId;
-use cluster::storage::RowStore;
 use routing::archive::{ArchiveObject, Catalog};
-use routing::ids::{ConversationId, TenantId};
+use routing::ids::ConversationId;
 use runtime::error::EngineError;
 
 use crate::query::Replica;
@@ -12,34 +10,32 @@ use crate::store::tables::conversation_key;
 /// The number of rows to read at a time.
 pub(super) const PAGE_ROWS: usize = 4096;
 
-pub(super) fn internal(error: impl ToString) -> EngineError {
+pub(crate) fn internal(error: impl ToString) -> EngineError {
     EngineError::Internal(error.to_string())
 }
 
 /// Returns the 128-bit number that starts at byte `at` of a key.
-pub(super) fn number_at(key: &[u8], at: usize) -> Option<u128> {
+pub(crate) fn number_at(key: &[u8], at: usize) -> Option<u128> {
     key.get(at..)?.first_chunk().copied().map(u128::from_be_bytes)
 }
 
 /// Returns an upper bound of all keys that start with `prefix`.
-pub(super) fn end_of(prefix: &[u8]) -> Vec<u8> {
+pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     [prefix, &[u8::MAX; 64]].concat()
 }
 
 /// Calls `visit` with pages of the conversations that have rows in `table`, until it returns `false`. Each
 /// conversation comes with the highest log index of its rows on that page, so it can recur on the next page.
 pub(super) fn each_page(
-    rows: &dyn RowStore,
-    (shard, tenant): (ShardId, TenantId),
+    replica: &Replica<'_>,
     table: u8,
     mut visit: impl FnMut(Vec<(ConversationId, u64)>) -> Result<bool, EngineError>,
 ) -> Result<(), EngineError> {
+    let (rows, tenant) = (replica.rows, replica.rows.tenant);
     let mut from = conversation_key(tenant, ConversationId(0));
     let until = end_of(&tenant.0.to_be_bytes());
     loop {
-        let found = rows
-            .versions(shard, table, &from, &until, PAGE_ROWS)
-            .map_err(internal)?;
+        let found = rows.versions(table, &from, &until, PAGE_ROWS).map_err(internal)?;
         let mut page: Vec<(ConversationId, u64)> = Vec::new();
         for row in &found {
             let Some(id) = number_at(&row.key, 16).map(ConversationId) else {
@@ -61,7 +57,7 @@ pub(super) fn each_page(
 }
 
 /// Returns the newest segment that holds a conversation, if it covers the rows written at log index `index`.
-pub(super) fn covering<'a>(
+pub(crate) fn covering<'a>(
     replica: &Replica<'_>,
     catalog: &'a Catalog,
     id: ConversationId,

@@ -56,6 +56,17 @@ impl Engine {
         Ok(receiver)
     }
 
+    /// Returns the objects in the catalogs of a local replica that were sealed at or after `from_ms`, in Unix
+    /// milliseconds.
+    pub fn objects_sealed_since(&self, shard: ShardId, from_ms: u64) -> Vec<(TenantId, ArchiveObject)> {
+        let mut objects = Vec::new();
+        for tenant in self.local_tenants().iter().filter(|tenant| tenant.shard == shard) {
+            let recent = tenant.catalog.iter().filter(|object| object.sealed_at_ms >= from_ms);
+            objects.extend(recent.map(|object| (tenant.id, object.clone())));
+        }
+        objects
+    }
+
     /// Returns the verified content of an object in a backup's catalog. It may have left the current catalog.
     ///
     /// # Errors

@@ -67,7 +67,12 @@ async fn update(engine: Engine, open: OpenIndex) {
         sleep(OPEN_INTERVAL).await;
     }
     loop {
-        indexer.run_once(&engine, engine.indexed_tenants()).await;
+        // A node knows its timeline before it leads a shard, so read the timeline second.
+        let tenants = engine.indexed_tenants();
+        if let Some(index) = indexer.index() {
+            index.set_timeline(crate::sites::timeline(engine.shards()));
+        }
+        indexer.run_once(&engine, tenants).await;
     }
 }
 
@@ -130,7 +135,9 @@ impl Engine {
         for (shard, state) in self.inner.replicas.states() {
             if self.indexes(shard) {
                 let state = state.read();
-                let existing = state.tenants().filter(|(id, _)| !metadata.deleted.contains_key(id));
+                let existing = state.tenants().filter(|(id, tenant)| {
+                    !metadata.deleted.contains_key(id) && !metadata.is_elsewhere(*id, tenant.residence().epoch)
+                });
                 found.extend(existing.map(|(id, tenant)| (id, (tenant.feed().1, Arc::downgrade(tenant.keys())))));
             }
         }

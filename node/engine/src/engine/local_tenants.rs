@@ -8,6 +8,7 @@ use cluster::state_machine::ShardId;
 use routing::archive::Catalog;
 use routing::ids::{Millis, TenantId};
 use routing::keys::Keys;
+use routing::residence::Residence;
 use runtime::error::EngineError;
 
 use super::{Engine, NodeService};
@@ -21,6 +22,7 @@ pub(crate) struct LocalTenant {
     pub is_led: bool,
     pub term: u64,
     pub index: u64,
+    pub residence: Residence,
     pub at_ms: Millis,
     pub catalog: Arc<Catalog>,
     /// It points elsewhere after every erasure, and does not keep erased seeds in memory.
@@ -43,11 +45,15 @@ impl Engine {
                 is_led: leadership.ready,
                 term: leadership.term,
                 index: state.index(),
+                residence: tenant.residence(),
                 at_ms: state.at_ms(),
                 catalog: tenant.archive().clone(),
                 keys: Arc::downgrade(tenant.keys()),
             }));
         }
+        // Reads go to the shard that the metadata names, so they would not match any other copy of a moving tenant.
+        let metadata = self.metadata();
+        found.retain(|tenant| !metadata.is_elsewhere(tenant.id, tenant.residence.epoch));
         found
     }
 
@@ -59,7 +65,9 @@ impl Engine {
         let shards = &self.inner.shards;
         let leadership = shards.leadership(tenant.shard).map(|leadership| *leadership.borrow());
         let leads = leadership.is_some_and(|now| now.ready && now.term == tenant.term);
-        match leads && shards.is_here(tenant.shard) {
+        let state = self.inner.replicas.state(tenant.shard);
+        let residence = state.and_then(|state| Some(state.read().tenant(tenant.id)?.residence()));
+        match leads && residence == Some(tenant.residence) && shards.is_here(tenant.shard) {
             true => Ok(()),
             false => Err(EngineError::NoLeader),
         }

@@ -116,7 +116,10 @@ pub async fn verify(
 ) -> Result<Result<VerifiedToken, AuthError>, EngineError> {
     match authority.token(bearer) {
         // A refresh costs a round trip to a quorum, so an address that keeps failing does not get one.
-        Err(AuthError::UnknownKey) if abuse::charge_address(None, Budget::AuthFailures).is_ok() => {
+        // A node without metadata, such as a fenced one, knows no key and must not blame the client for that.
+        Err(AuthError::UnknownKey)
+            if backend.metadata().tenants.is_empty() || abuse::charge_address(None, Budget::AuthFailures).is_ok() =>
+        {
             backend.refresh_metadata().await?;
             Ok(authority.token(bearer))
         }

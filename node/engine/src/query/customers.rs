@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use cluster::state_machine::ShardId;
-use cluster::storage::RowStore;
 use protocol::limits::PAGE_MAX;
 use routing::command::{Principal, Value};
 use routing::contacts::{COMPANY_ID, ContactUpdate, ContactUpdateRecord, NAME};
@@ -21,6 +19,7 @@ use crate::store::provided_details::ProvidedDetail;
 use crate::store::tables::{
     ADDRESSES, CUSTOMERS, Decryptor, address_key, customer_key, customer_number, detail_key, fact_key, visit_key,
 };
+use crate::store::tenant_rows::TenantRows;
 
 /// The channel under which a company's domains are stored as addresses, so that a domain leads to its company.
 pub const COMPANY_DOMAIN: &str = "company_domain";
@@ -240,9 +239,8 @@ fn add_address(
 
 /// Reads and decrypts one tenant's contact data from the row store.
 pub(crate) struct CustomerRows<'a> {
-    pub rows: &'a dyn RowStore,
+    pub rows: TenantRows<'a>,
     pub decryptor: &'a Decryptor,
-    pub shard: ShardId,
     pub tenant: TenantId,
 }
 
@@ -261,7 +259,7 @@ impl CustomerRows<'_> {
         mut told: impl FnMut(ContactUpdateRecord),
     ) -> io::Result<()> {
         loop {
-            let page = self.rows.scan(self.shard, table, &from, &until, PAGE_MAX)?;
+            let page = self.rows.scan(table, &from, &until, PAGE_MAX)?;
             for (_, row) in &page {
                 self.decryptor.open(row)?.into_iter().for_each(&mut told);
             }
@@ -279,9 +277,7 @@ impl CustomerRows<'_> {
     /// Returns the customer ID whose hash is `number`, or `None` if the customer was erased.
     pub(crate) fn whose(&self, number: CustomerNumber) -> io::Result<Option<CustomerId>> {
         let from = customer_key(self.tenant, number);
-        let first = self
-            .rows
-            .scan(self.shard, CUSTOMERS, &from, &prefix_end(from.clone()), 1)?;
+        let first = self.rows.scan(CUSTOMERS, &from, &prefix_end(from.clone()), 1)?;
         first
             .first()
             .map_or(Ok(None), |(key, row)| self.owner(number, key, row))
@@ -317,7 +313,7 @@ impl CustomerRows<'_> {
         let until = prefix_end(customer_key(self.tenant, number));
         let mut details = BTreeMap::new();
         // Verified values sort last.
-        for (_, row) in self.rows.scan(self.shard, CUSTOMERS, &from, &until, PAGE_MAX)? {
+        for (_, row) in self.rows.scan(CUSTOMERS, &from, &until, PAGE_MAX)? {
             let detail: Option<ProvidedDetail> = self.decryptor.open(&row)?;
             details.extend(detail.map(|detail| (detail.name.clone(), detail)));
         }
@@ -492,7 +488,7 @@ impl CustomerRows<'_> {
         // Keys sort newest first.
         let from = before.map_or(key(u128::MAX), |before| key(before.0.saturating_sub(1)));
         let until = [key(0).as_slice(), &[0]].concat();
-        let found = self.rows.scan(self.shard, CUSTOMERS, &from, &until, limit)?;
+        let found = self.rows.scan(CUSTOMERS, &from, &until, limit)?;
         let id = |(key, _): &(Vec<u8>, Bytes)| key.last_chunk().map(|id| ConversationId(!u128::from_be_bytes(*id)));
         Ok(found.iter().filter_map(id).collect())
     }
@@ -529,7 +525,7 @@ impl CustomerRows<'_> {
         let until = (self.tenant.0 + 1).to_be_bytes();
         let mut next = || -> io::Result<Option<Profile>> {
             loop {
-                let found = self.rows.scan(self.shard, CUSTOMERS, &from, &until, 1)?;
+                let found = self.rows.scan(CUSTOMERS, &from, &until, 1)?;
                 let Some((key, row)) = found.first() else {
                     return Ok(None);
                 };

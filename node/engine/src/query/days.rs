@@ -61,7 +61,7 @@ impl StoredDays {
         let recent = {
             let state = replica.state.read();
             let tenant = state.tenant(replica.tenant).ok_or(EngineError::UnknownTenant)?;
-            (list.index, list.feed) = (state.index(), tenant.feed());
+            (list.index, list.feed) = (tenant.residence().position(state.index()), tenant.feed());
             let mut from = ConversationId(0);
             while let Some(day) = tenant.conversation_ids(from).next().map(day_of) {
                 list.conversations.insert(day);

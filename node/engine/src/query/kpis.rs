@@ -64,7 +64,7 @@ fn read_consistently<T>(
         };
         // The entry at `index` may have moved rows out of the state that have yet to reach the row store.
         replica.wait_for_rows(index)?;
-        match read(index, &catalog, &recent) {
+        match read(replica.rows.residence.position(index), &catalog, &recent) {
             Ok(Some(output)) => return Ok(output),
             // The archive reports an object that has left the catalog as overload.
             Ok(None) | Err(EngineError::Overloaded { .. }) => {}

@@ -176,7 +176,7 @@ impl LocalReader {
         if let Some(reader) = self.pool.0.archive.get() {
             replica.archive = ArchiveAccess::Cached(reader);
         }
-        read(&replica)
+        replica.while_resident(read)
     }
 
     /// Calls `read` on a blocking thread, with full access to the archive. The caller limits its own concurrency.
@@ -195,7 +195,7 @@ impl LocalReader {
                 replica.archive = ArchiveAccess::Blocking(reader, runtime);
             }
             replica.row_barrier.clone_from(&this.row_barrier);
-            read(&replica)
+            replica.while_resident(read)
         });
         task.await.map_err(|error| EngineError::Internal(error.to_string()))?
     }

@@ -19,6 +19,7 @@ use super::{AnyQuery, Query};
 use crate::store::block::ArchivedConversation;
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{Decryptor, FEED, feed_key};
+use crate::store::tenant_rows::TenantRows;
 
 /// One tenant's state, stored rows and archive on this node. Get one from a `LocalReader`.
 ///
@@ -26,9 +27,8 @@ use crate::store::tables::{Decryptor, FEED, feed_key};
 /// has it.
 pub struct Replica<'a> {
     pub(crate) state: &'a SharedState,
-    pub(super) rows: &'a dyn RowStore,
+    pub(crate) rows: TenantRows<'a>,
     pub(super) decryptor: Decryptor,
-    pub(super) shard: ShardId,
     pub(super) tenant: TenantId,
     pub(super) archive: ArchiveAccess<'a>,
     /// Only a replica on a blocking thread has one.
@@ -71,12 +71,20 @@ impl<'a> Replica<'a> {
         shard: ShardId,
         tenant: TenantId,
     ) -> Result<Self, EngineError> {
-        let keys = state.read().tenant(tenant).map(|tenant| tenant.keys().clone());
+        let found = state
+            .read()
+            .tenant(tenant)
+            .map(|of| (of.keys().clone(), of.residence()));
+        let (keys, residence) = found.ok_or(EngineError::UnknownTenant)?;
         Ok(Self {
             state,
-            rows,
-            decryptor: Decryptor::new(keys.ok_or(EngineError::UnknownTenant)?),
-            shard,
+            rows: TenantRows {
+                store: rows,
+                shard,
+                tenant,
+                residence,
+            },
+            decryptor: Decryptor::new(keys),
             tenant,
             archive: ArchiveAccess::None,
             row_barrier: None,
@@ -102,7 +110,19 @@ impl<'a> Replica<'a> {
     /// Calls `read` with the tenant's in-memory state while holding the shard's read lock.
     pub(crate) fn with_tenant<T>(&self, read: impl FnOnce(&Tenant) -> T) -> Result<T, EngineError> {
         let state = self.state.read();
-        state.tenant(self.tenant).map(read).ok_or(EngineError::UnknownTenant)
+        let tenant = state
+            .tenant(self.tenant)
+            .filter(|of| of.residence() == self.rows.residence);
+        tenant.map(read).ok_or(EngineError::UnknownTenant)
+    }
+
+    /// Calls `read`, and discards its result if the tenant has left meanwhile, because its rows may then be incomplete.
+    pub(super) fn while_resident<T>(
+        &self,
+        read: impl FnOnce(&Self) -> Result<T, EngineError>,
+    ) -> Result<T, EngineError> {
+        let result = read(self);
+        self.with_tenant(|_| ()).and(result)
     }
 
     /// Waits for the rows up to log index `index`, which reach the row store shortly after the state has that index.
@@ -112,7 +132,7 @@ impl<'a> Replica<'a> {
     }
 
     pub(super) fn get(&self, table: u8, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.rows.get(self.shard, table, key).map_err(internal)
+        self.rows.get(table, key).map_err(internal)
     }
 
     /// Returns up to `limit` rows with keys in `[from, until)`.
@@ -123,7 +143,7 @@ impl<'a> Replica<'a> {
         until: &[u8],
         limit: usize,
     ) -> Result<Vec<(Vec<u8>, Bytes)>, EngineError> {
-        self.rows.scan(self.shard, table, from, until, limit).map_err(internal)
+        self.rows.scan(table, from, until, limit).map_err(internal)
     }
 
     /// Returns up to `limit` of the first feed rows with numbers in `(after, last]`. Only an empty page is the last.
@@ -156,7 +176,7 @@ impl<'a> Replica<'a> {
 
     /// Returns the log index that wrote a row, or `u64::MAX` if the row store does not know it.
     pub(super) fn written_at(&self, table: u8, key: &[u8]) -> Result<u64, EngineError> {
-        let index = self.rows.written_at(self.shard, table, key).map_err(internal)?;
+        let index = self.rows.written_at(table, key).map_err(internal)?;
         Ok(index.unwrap_or(u64::MAX))
     }
 
@@ -164,7 +184,6 @@ impl<'a> Replica<'a> {
         CustomerRows {
             rows: self.rows,
             decryptor: &self.decryptor,
-            shard: self.shard,
             tenant: self.tenant,
         }
     }

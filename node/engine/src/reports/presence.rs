@@ -141,7 +141,8 @@ pub(crate) fn replaced_rows(source: &dyn Source) -> Result<Vec<(ObjectId, Evicti
             let row = Eviction {
                 table: PRESENCES,
                 prefix,
-                up_to_index: object.index,
+                // A sealed day gets no more changes, but a move between shards writes its rows again.
+                up_to_index: u64::MAX,
             };
             replaced.push((object.id, row));
         }

@@ -416,7 +416,13 @@ pub(crate) fn replaced_rows(source: &dyn Source, rollups: &Rollups) -> Result<Ve
                     prefix: report_prefix(source.tenant(), family as u8, day_ms),
                     up_to_index: object.index,
                 };
-                replaced.push((object.id, rows));
+                // A move between shards writes rows again, so only their keys still tell that the rollup covers them.
+                let copied = Eviction {
+                    table: REPORTS,
+                    prefix: [&rows.prefix[..], &index.to_be_bytes()].concat(),
+                    up_to_index: u64::MAX,
+                };
+                replaced.extend([(object.id, rows), (object.id, copied)]);
             }
         }
     }

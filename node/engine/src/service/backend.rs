@@ -25,10 +25,12 @@ use super::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use crate::access_log::AccessLogDedup;
 use crate::engine::Engine;
 use crate::executor::CommandExecutor;
-use crate::metadata::{ClusterMetadata, MetadataCommand};
+use crate::metadata::{ClusterMetadata, MetadataCommand, TenantMove};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
 use crate::secrets::Unsealer;
+use crate::store::tenant_rows;
+use crate::traffic::TrafficSurvey;
 
 /// The engine and cluster operations that routes use. [`Engine`] implements it, and tests substitute an in-memory
 /// version.
@@ -114,8 +116,35 @@ pub trait Backend: CommandExecutor {
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
     /// Returns this node's view of the cluster's members and shards.
     fn status(&self) -> ClusterStatus;
+    /// Returns the time of each promotion of a standby site, in Unix milliseconds.
+    fn promotions(&self) -> Vec<u64> {
+        Vec::new()
+    }
+    /// Returns the converter for a tenant's feed events and cursors.
+    fn feed(&self, tenant: TenantId) -> crate::feed::Feed {
+        crate::feed::Feed::of(tenant, self.status().cluster, self.promotions())
+    }
     /// Asks every node for the load of its replicas. Waits at most a second.
     async fn survey_load(&self) -> LoadSurvey;
+    /// Asks every node for its tenants' traffic. Waits at most a second.
+    async fn survey_traffic(&self) -> TrafficSurvey;
+    /// Returns the highest shard that may hold tenants.
+    fn active_shards(&self) -> u32;
+    /// Starts to raise the number of tenant shards to `count`.
+    ///
+    /// # Errors
+    /// See [`Engine::add_shards`].
+    async fn add_shards(&self, count: u32) -> Result<(), EngineError>;
+    /// Starts a move that an operator has requested.
+    ///
+    /// # Errors
+    /// See [`Engine::start_move`].
+    async fn start_move(&self, tenant: TenantId, to: ShardId) -> Result<TenantMove, EngineError>;
+    /// Rolls back a tenant's running move.
+    ///
+    /// # Errors
+    /// See [`Engine::cancel_move`].
+    async fn cancel_move(&self, tenant: TenantId) -> Result<TenantMove, EngineError>;
     /// Returns a possibly stale copy of a conversation from the local replica, or `None` if it is not available
     /// locally.
     fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
@@ -256,6 +285,10 @@ impl Backend for Engine {
         Engine::wait_for_feed(self, tenant, after).await
     }
 
+    fn promotions(&self) -> Vec<u64> {
+        self.shards().promotions()
+    }
+
     fn status(&self) -> ClusterStatus {
         self.shards().status()
     }
@@ -265,15 +298,29 @@ impl Backend for Engine {
         if placement.leaving.contains(&node.0) {
             placement::set_leaving(self, node, false).await?;
         }
-        match placement.replicas {
-            Some(_) => self.shards().add_node_for_placement(node, address).await,
-            None => self.shards().add_node(node, address).await,
+        if placement.replicas.is_some() {
+            return self.shards().add_node_for_placement(node, address).await;
+        }
+        // A shard that is added meanwhile may have been founded without the node.
+        loop {
+            let shards = self.shards().all_shards();
+            self.shards().add_node(node, address.clone()).await?;
+            if shards == self.shards().all_shards() {
+                return Ok(());
+            }
         }
     }
 
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
         placement::empty(self, node).await?;
-        let removed = self.shards().remove_node(node).await;
+        // A shard that is added meanwhile may have been founded with the node.
+        let removed = loop {
+            let shards = self.shards().all_shards();
+            let removed = self.shards().remove_node(node).await;
+            if removed.is_err() || shards == self.shards().all_shards() {
+                break removed;
+            }
+        };
         if matches!(removed, Err(MembershipError::QuorumAtRisk { .. })) && self.metadata().placement.replicas.is_some()
         {
             placement::set_leaving(self, node, false).await?;
@@ -293,6 +340,26 @@ impl Backend for Engine {
         self.shards().transfer_leader(shard, to).await
     }
 
+    async fn survey_traffic(&self) -> TrafficSurvey {
+        Engine::survey_traffic(self, None).await
+    }
+
+    fn active_shards(&self) -> u32 {
+        Engine::active_shards(self)
+    }
+
+    async fn add_shards(&self, count: u32) -> Result<(), EngineError> {
+        Engine::add_shards(self, count).await
+    }
+
+    async fn start_move(&self, tenant: TenantId, to: ShardId) -> Result<TenantMove, EngineError> {
+        Engine::start_move(self, tenant, to, "manual".to_owned()).await
+    }
+
+    async fn cancel_move(&self, tenant: TenantId) -> Result<TenantMove, EngineError> {
+        Engine::cancel_move(self, tenant).await
+    }
+
     async fn survey_load(&self) -> LoadSurvey {
         self.shards().survey_load().await
     }
@@ -310,7 +377,12 @@ impl Backend for Engine {
     }
 
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)> {
-        self.shards().rows().count(shard, table, prefix)
+        let metadata = self.metadata();
+        let (table, prefix) = match tenant_rows::tenant_of(prefix).and_then(|tenant| metadata.tenants.get(&tenant)) {
+            Some(record) => tenant_rows::locate(record.tenant, record.epoch, table, prefix),
+            None => (table, prefix.into()),
+        };
+        self.shards().rows().count(shard, table, &prefix)
     }
 }
 

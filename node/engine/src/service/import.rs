@@ -209,6 +209,7 @@ impl Importer<'_> {
                     Err(
                         EngineError::Rejected(Rejection::StaleVersion { .. })
                         | EngineError::OutcomeUnknown
+                        | EngineError::TenantThrottled { .. }
                         | EngineError::Overloaded { .. },
                     ) => sleep(RETRY_DELAY).await,
                     Err(EngineError::Rejected(why)) if first == last => self.fail(first, why.to_string()),

@@ -21,6 +21,8 @@ pub struct EventBatch {
     /// The tenant that requested this batch as a marker, or `None` for an ordinary batch. A marker has no events. It
     /// tells the tenant's queue manager that all earlier events have been delivered.
     pub mark: Option<TenantId>,
+    /// The tenant that the shard has started or stopped serving because of a move. Such a batch has no events.
+    pub moved: Option<TenantId>,
 }
 
 /// An update that the shard's supervisor receives from an [`EventFeed`].
@@ -76,6 +78,7 @@ impl EventFeed {
                 events,
                 feed_ends,
                 mark: None,
+                moved: None,
             }));
         }
         drop(pending);
@@ -85,6 +88,15 @@ impl EventFeed {
     /// Queues a marker behind all events published so far. When the marker arrives, the tenant's queue manager knows
     /// that it has caught up.
     pub fn mark(&self, tenant: TenantId) {
+        self.push_marker(Some(tenant), None);
+    }
+
+    /// Queues the notice that the shard has started or stopped serving a tenant.
+    pub(super) fn moved(&self, tenant: TenantId) {
+        self.push_marker(None, Some(tenant));
+    }
+
+    fn push_marker(&self, mark: Option<TenantId>, moved: Option<TenantId>) {
         let mut pending = self.inner.pending.lock();
         if pending.open && !pending.start_again {
             let index = pending.last_index;
@@ -92,7 +104,8 @@ impl EventFeed {
                 index,
                 events: Vec::new(),
                 feed_ends: Vec::new(),
-                mark: Some(tenant),
+                mark,
+                moved,
             }));
         }
         drop(pending);

@@ -5,6 +5,7 @@
 //! | 2 | the [`Envelope`] in binary |
 //! | 3 | for settings: the tenant, the key, and the command as deflated JSON ([`routing::json_encoding`]) |
 //! | 4 | for anything that may hold customers' data: an encrypted command, which the module `log_encryption` handles |
+//! | 5 | a step of a move between shards, which the module `move_steps` handles |
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};

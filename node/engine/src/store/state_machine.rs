@@ -29,7 +29,9 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
+use super::journal::{Journals, Record};
 use super::log_encryption::{self, LogCiphers};
+use super::move_steps::MoveCommand;
 use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
 use super::tables::{
@@ -39,6 +41,7 @@ use super::tables::{
     feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key, replacement_key,
     resource_key, visit_key,
 };
+use super::tenant_rows;
 
 /// A tenant shard's routing state, shared between the state machine and its readers.
 pub type SharedState = Arc<RwLock<State>>;
@@ -51,6 +54,7 @@ pub struct ShardStateMachine {
     encryptor: Encryptor,
     /// Only `apply` uses these, and it drops those of deleted tenants, so they always agree with the state.
     log_ciphers: LogCiphers,
+    journals: Journals,
 }
 
 impl ShardStateMachine {
@@ -64,14 +68,71 @@ impl ShardStateMachine {
             rights,
             encryptor,
             log_ciphers: LogCiphers::default(),
+            journals: Journals::default(),
         }
+    }
+
+    /// Makes the state machine write to the open ones of `journals`.
+    pub fn with_journals(self, journals: Journals) -> Self {
+        Self { journals, ..self }
+    }
+
+    /// Appends the accepted commands and the rows of an entry to the journals of tenants that are being copied.
+    fn write_journals<'a>(
+        &self,
+        state: &State,
+        accepted: impl Iterator<Item = (TenantId, &'a [u8], &'a Receipt)>,
+        rows: &[Row],
+    ) {
+        let journals = self.journals.all();
+        if journals.is_empty() {
+            return;
+        }
+        for (tenant, command, receipt) in accepted {
+            if let Some(journal) = journals.get(&tenant) {
+                journal.push(Record::Command {
+                    index: state.index(),
+                    at_ms: state.at_ms(),
+                    version: state.version(),
+                    command: Bytes::copy_from_slice(command),
+                    receipt: codec::encode(receipt),
+                });
+            }
+        }
+        for row in rows {
+            if let Some(journal) = tenant_rows::tenant_of(&row.key).and_then(|tenant| journals.get(&tenant)) {
+                journal.push(Record::Row(row.table, row.key.clone().into(), row.value.clone()));
+            }
+        }
+    }
+
+    /// Applies a step of a move and returns its reply.
+    fn apply_move(&mut self, command: MoveCommand, rows: &mut Vec<Row>) -> Bytes {
+        let tenant = command.tenant;
+        let is_served = || self.state.read().tenant(tenant).is_some();
+        let was_served = is_served();
+        let result = command.apply(&self.state, &self.journals, rows);
+        if is_served() != was_served {
+            self.encryptor.keys_changed();
+            self.log_ciphers.clear();
+            self.feed.moved(tenant);
+            self.rights.grow();
+        }
+        codec::encode(&result)
     }
 }
 
 impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
-        for bytes in batch.commands {
+        let mut move_steps = Vec::new();
+        for (place, bytes) in batch.commands.iter().enumerate() {
+            if let Some(step) = MoveCommand::decode(bytes)? {
+                move_steps.push((place, step));
+                // A placeholder, whose reply is replaced below.
+                decoded.push(Err(Rejection::UnknownTenant));
+                continue;
+            }
             // A proposer knows a log key only after an earlier entry has created it.
             let cipher_of = |tenant| self.log_ciphers.get_or_load(tenant, &self.state);
             decoded.push(log_encryption::decode(bytes, cipher_of)?);
@@ -87,7 +148,10 @@ impl StateMachine for ShardStateMachine {
             let command = match command {
                 Ok(command) => command,
                 Err(why) => {
-                    runtime::metrics::command_undecryptable();
+                    // Commands for an absent tenant are normal around a move.
+                    if *why != Rejection::UnknownTenant {
+                        runtime::metrics::command_undecryptable();
+                    }
                     results.push(Err(why.clone()));
                     continue;
                 }
@@ -115,7 +179,17 @@ impl StateMachine for ShardStateMachine {
                 feed_ends.push((id, tenant.feed().1));
             }
         }
-        let rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
+        let mut rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
+        let outcomes = decoded.iter().zip(batch.commands).zip(&results);
+        let accepted = outcomes.filter_map(|((command, bytes), result)| {
+            Some((
+                command.as_ref().ok()?.envelope.tenant,
+                &bytes[..],
+                result.as_ref().ok()?,
+            ))
+        });
+        self.write_journals(&state, accepted, &rows);
+        tenant_rows::relocate_all(&state, &mut rows);
         // Publish under the lock, so that a reader of the state at an index receives every later event.
         self.feed.publish(batch.index, events, feed_ends);
         if decoded
@@ -132,13 +206,23 @@ impl StateMachine for ShardStateMachine {
         if of_agents {
             self.rights.grow();
         }
-        let replies = codec::encode_each(&results);
+        let mut replies = codec::encode_each(&results);
+        // Moves come last, so that a tenant is served either for all of the entry's commands or for none.
+        for (place, step) in move_steps {
+            self.state
+                .write()
+                .record_move_step(batch.index, batch.at_ms, &batch.commands[place]);
+            replies[place] = self.apply_move(step, &mut rows);
+        }
         Ok(Applied { replies, rows })
     }
 
     fn validator(&self) -> Validator {
         let (state, ciphers) = (self.state.clone(), LogCiphers::default());
-        Arc::new(move |bytes| log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)))
+        Arc::new(move |bytes| match MoveCommand::decode(bytes)? {
+            Some(_) => Ok(cluster::version::FIRST),
+            None => log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)),
+        })
     }
 
     fn digest(&self) -> u64 {
@@ -159,6 +243,9 @@ impl StateMachine for ShardStateMachine {
     }
 
     fn restored_at(&mut self, index: u64) {
+        for journal in self.journals.all().values() {
+            journal.fail("the source replica was restarted or restored from a snapshot");
+        }
         self.feed.restored_at(index);
     }
 }
@@ -204,6 +291,13 @@ struct RowWriter<'a> {
 }
 
 impl RowWriter<'_> {
+    /// Returns the tenant's position at log entry `index`.
+    fn position(&self, tenant: TenantId, index: u64) -> u64 {
+        self.state
+            .tenant(tenant)
+            .map_or(index, |of| of.residence().position(index))
+    }
+
     fn put(&mut self, table: u8, key: Vec<u8>, value: Option<Bytes>) {
         self.rows.push(Row { table, key, value });
     }
@@ -323,7 +417,7 @@ impl RowWriter<'_> {
             }
         }
         for (tenant, batches) in reports {
-            for (key, batch) in batches.finish(tenant, index) {
+            for (key, batch) in batches.finish(tenant, self.position(tenant, index)) {
                 self.put(REPORTS, key, Some(batch));
             }
         }
@@ -387,6 +481,7 @@ impl RowWriter<'_> {
             let (tenant, Some(of)) = (*tenant, self.state.tenant(*tenant)) else {
                 continue;
             };
+            let index = of.residence().position(index);
             let number = |customer| of.keys().customer(customer);
             match event {
                 Event::Started {
@@ -470,7 +565,7 @@ impl RowWriter<'_> {
                     let (customer, at_ms) = (*customer, *at_ms);
                     let id = MarkId {
                         at_ms,
-                        index,
+                        index: self.position(*tenant, index),
                         place,
                         customer,
                     };
@@ -587,7 +682,7 @@ impl RowWriter<'_> {
             (FeedItem::Customer { customer }, _) => {
                 let number = self.state.tenant(tenant).map(|of| of.keys().customer(customer));
                 customer.0.clear();
-                return number.map(|number| FeedData::Contact(number, index, place));
+                return number.map(|number| FeedData::Contact(number, self.position(tenant, index), place));
             }
             (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(ConversationChange::is_personal) => {
                 self.encrypt(tenant, KeyPath::conversation(*conversation), &std::mem::take(changes))

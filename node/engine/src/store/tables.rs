@@ -4,6 +4,9 @@
 //! destroying the key erases them. Deleting is not enough, because sled does not overwrite removed data and run tables
 //! cannot delete single rows. Row keys contain no plaintext customer IDs or addresses.
 //!
+//! Every key starts with the tenant's ID, and every table's number must be one of [`super::tenant_rows::tables`]. A log
+//! index in a key is the tenant's [position](routing::residence::Residence).
+//!
 //! ```text
 //!   plain      schema 2, 0 (4 bytes), value
 //!   encrypted  schema 3, key path (16 bytes), value encrypted with AES-128-GCM-SIV (RFC 8452), tag

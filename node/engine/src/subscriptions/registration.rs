@@ -9,11 +9,12 @@ use cluster::codec;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
+use routing::ids::TenantId;
 use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
 use tokio::sync::Notify;
 
 use super::{Key, ListenAs, Subscriptions};
-use crate::rpc::{LISTEN, ListenCall, ListenReply};
+use crate::rpc::{LISTEN, ListenCall, ListenReply, Listeners};
 
 /// The maximum number of subscription changes in one RPC to a shard's leader. Each change concerns one conversation or
 /// agent.
@@ -130,7 +131,12 @@ impl Subscriptions {
             let part = parts.next().unwrap_or_default();
             let changes = {
                 let followers = self.inner.followers.lock();
-                part.iter().flat_map(|key| followers.changes(key, &came)).collect()
+                let changes = part.iter().flat_map(|key| followers.changes(key, &came));
+                let here = |(tenant, followed, listeners)| match self.shard_of(tenant) {
+                    Some(other) if other != shard => (tenant, followed, Listeners::default()),
+                    _ => (tenant, followed, listeners),
+                };
+                changes.map(here).collect()
             };
             let call = ListenCall {
                 shard: shard.0,
@@ -169,6 +175,14 @@ impl Subscriptions {
 }
 
 impl ShardRegistration {
+    /// Withdraws a tenant's subscriptions, and returns its conversations whose customer recently disconnected.
+    pub(super) fn withdraw(&mut self, tenant: TenantId) -> Vec<Key> {
+        self.changed.extend(self.all.iter().filter(|key| key.0 == tenant));
+        self.all.retain(|key| key.0 != tenant);
+        self.wake.notify_one();
+        self.recently_left().filter(|key| key.0 == tenant).collect()
+    }
+
     pub(super) fn record_join(&mut self, key: Key, number: u64, listen_as: ListenAs) {
         self.new.insert((key, number));
         if listen_as == ListenAs::Customer {

@@ -47,6 +47,7 @@ pub(crate) struct CalendarRow {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TenantRows {
     pub name: Arc<str>,
+    pub residence: crate::residence::Residence,
     pub conversations: ChunkedMap<ConversationId, Conversation>,
     pub tombstones: Tombstones,
     /// Recent inbound emails, both by their content and by their `Message-ID`.

@@ -30,6 +30,8 @@ mod practice;
 mod reindex;
 mod replay;
 mod report;
+mod sharding;
+mod site;
 mod start;
 mod status;
 mod tenant;
@@ -38,6 +40,7 @@ mod token;
 mod user;
 
 use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -87,6 +90,15 @@ enum Command {
     /// Initialize, inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Inspect the standby site, switch over to it, or promote it after a disaster
+    #[command(subcommand)]
+    Site(site::SiteCommand),
+    /// Run the witness that keeps two sites from being active at once. It belongs at a third site
+    Witness {
+        /// Configuration file. Only `node.id`, `node.data_dir`, `node.cluster_listen`, `[tls]` and `[log]` are used
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+    },
     /// Inspect, seal and verify the archive of closed conversations
     #[command(subcommand)]
     Archive(archive::ArchiveCommand),
@@ -294,6 +306,12 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Serve(args) => serve(args, async { Ok(()) }),
         Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
+        Command::Site(command) => block_on(site::run(command))?,
+        Command::Witness { config } => {
+            let config = NodeConfig::load(&config)?;
+            runtime::logging::install(&config.log).map_err(anyhow::Error::from)?;
+            Ok(block_on(server::witness::run(config))??)
+        }
         Command::Archive(command) => block_on(archive::run(command))?,
         Command::Backup(command) => backup::run(command),
         Command::Restore(args) => backup::restore(&args),
@@ -366,8 +384,17 @@ fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) ->
     })??;
     ended.map_err(|error| match error.downcast() {
         Ok(failed) => CliError::Storage(failed),
+        Err(error) if error.is::<server::RestartRequired>() => CliError::Failed(error.context(restart())),
         Err(error) => CliError::Failed(error),
     })
+}
+
+/// Replaces this process with a new one that has the same ID and arguments. Returns only if that fails.
+fn restart() -> io::Error {
+    // Unlike `current_exe`, the first argument still works after an upgrade has replaced the file.
+    let mut arguments = std::env::args_os();
+    let program = arguments.next().unwrap_or_default();
+    std::process::Command::new(program).args(arguments).exec()
 }
 
 fn config(command: ConfigCommand) -> Result<(), CliError> {

@@ -257,6 +257,10 @@ impl Suites<'_> {
             self.harness("scenarios", &format!("suite --seed {}", self.seed)),
             disk.needs(LAB).load(Load::Exclusive),
             network.needs(LAB).needs(&[PYTHON]).load(Load::Exclusive),
+            self.with_binary("sites", Step::new("python3 chaos-tests/counterparts/sites"))
+                .needs(LAB)
+                .needs(&[PYTHON, CURL])
+                .load(Load::Exclusive),
         ]
     }
 
@@ -277,6 +281,7 @@ impl Suites<'_> {
             self.harness("processes", "bugs"),
             simulated("cluster"),
             simulated("routing"),
+            optimized_test("moves", "--package kaiwa-engine --test moves", "known_bug"),
         ]
     }
 
@@ -299,10 +304,17 @@ impl Suites<'_> {
             seeded(
                 "raft",
                 "--package kaiwa-cluster --test cluster",
-                "--include-ignored simulation::",
+                "--include-ignored simulation:: --skip sites",
                 200,
             ),
+            seeded(
+                "raft-sites",
+                "--package kaiwa-cluster --test cluster",
+                "--include-ignored sites",
+                100,
+            ),
             seeded("routing", "--package kaiwa-routing --test routing", "simulation::", 24),
+            seeded("moves", "--package kaiwa-engine --test moves", "--skip known_bug", 60),
             seeded("transport", "--package kaiwa-cluster --test links", "", 24),
             properties(routing("properties", others), 256),
             properties(
@@ -451,11 +463,23 @@ impl Suites<'_> {
                 &format!("--ignored attachments::{test}"),
             )
         };
+        let restore = |case: &str| {
+            let script = Step::new(&format!("python3 chaos-tests/counterparts/point_in_time.py {case}"));
+            let check = self.with_binary(&format!("point-in-time-{case}"), script);
+            check.needs(&[PYTHON]).load(Load::Exclusive)
+        };
         vec![
             files("s3-files", "files_are_stored_once").needs(&[SEAWEEDFS]),
             files("download-without-quorum", "started_download_completes"),
             self.counterpart("s3").needs(&[SEAWEEDFS, BOTO3]),
             self.counterpart("backup_age").needs(&[Debian("age", "age")]),
+            restore("deletion"),
+            restore("outage"),
+            restore("erasure"),
+            restore("damage"),
+            restore("move"),
+            restore("promotion"),
+            restore("bucket").needs(&[SEAWEEDFS, BOTO3]),
             files("clamav", "infected_file_is_rejected").needs(&[Debian("clamd", "clamav-daemon")]),
             cargo_test(
                 "power-cuts",
@@ -545,6 +569,10 @@ impl Suites<'_> {
             prometheus("runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
             self.counterpart("drain").load(Load::Exclusive),
             self.counterpart("balancer").load(Load::Exclusive),
+            self.counterpart("moves").load(Load::Exclusive),
+            self.counterpart("sharding").load(Load::Exclusive),
+            self.counterpart("tenant_balancer").load(Load::Exclusive),
+            self.counterpart("flood").load(Load::Exclusive),
             prometheus("dashboards", "check"),
             tool(
                 "alerts",

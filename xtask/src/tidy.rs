@@ -44,6 +44,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("identity", "engine"),
     ("streams", "engine webhooks"),
     ("analytics", "engine"),
+    ("backup", "archive engine"),
     ("nlu", "search text"),
     ("knowledge", "engine files nlu"),
     ("automation", "engine knowledge nlu text webhooks"),
@@ -55,7 +56,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("engagement", "channels engine files mail text webhooks"),
     (
         "server",
-        "analytics api archive automation channels engagement engine files gateway identity knowledge quality reports streams voice web webhooks workforce",
+        "analytics api archive automation backup channels engagement engine files gateway identity knowledge quality reports streams voice web webhooks workforce",
     ),
     ("testing", "api archive engine"),
     ("bridge", "protocol routing runtime"),
@@ -63,7 +64,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (
         "kaiwa",
-        "analytics api archive bridge demo engine gateway knowledge nlu planning replay server",
+        "analytics api archive backup bridge demo engine gateway knowledge nlu planning replay server",
     ),
     (
         "bench",

@@ -89,7 +89,7 @@ impl Cursor {
 
 /// Lists the partitions. All count as changed if there is no cursor, or if it is too old or from another cluster.
 pub(crate) async fn changes(exporter: &Exporter, cursor: Option<&str>) -> Result<AnalyticsChanges, Problem> {
-    let feed = Feed::of(exporter.tenant, exporter.state.backend.status().cluster);
+    let feed = exporter.state.backend.feed(exporter.tenant);
     let invalid = || Problem::bad_request("bad_cursor", "`cursor` must come from an earlier response");
     let seen = match cursor {
         Some(text) => Cursor::parse(text, &feed).ok_or_else(invalid)?,

@@ -27,6 +27,8 @@ pub mod roles;
 pub mod rule_tester;
 pub mod rules;
 pub mod search_index;
+pub mod sharding;
+pub mod sites;
 pub mod skills;
 pub mod tenant_export;
 pub mod tenant_lifecycle;
@@ -55,6 +57,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(archive::routes())
         .merge(backups::routes())
         .merge(balance::routes())
+        .merge(sharding::routes())
+        .merge(sites::routes())
         .merge(encryption::routes())
         .merge(tenants::routes())
         .merge(tenant_lifecycle::routes())

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use cluster::load::{LoadSurvey, ReplicaReport, UnfitToLead};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
-use engine::metadata::ClusterMetadata;
+use engine::metadata::{ClusterMetadata, METADATA_SHARD};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -40,7 +40,7 @@ pub struct BalancePlan {
     pub enabled: bool,
     /// The zone whose nodes lead whenever they can.
     pub preferred_zone: Option<String>,
-    /// Why no transfers can be planned, such as an unreachable node.
+    /// Why no transfers can be planned, such as a lost quorum.
     pub blocked_by: Option<String>,
     /// The nodes that responded.
     pub nodes: Vec<BalanceNode>,
@@ -87,7 +87,8 @@ pub struct BalanceShard {
 pub struct BalanceExclusion {
     /// The ID of the node.
     pub node: u64,
-    /// One of `draining`, `leaving`, `unavailable`, `low_disk`, `slow_disk`, `clock_skew` and `lagging`.
+    /// One of `draining`, `leaving`, `unavailable`, `low_disk`, `slow_disk`, `clock_skew`, `lagging` and
+    /// `tenant_move`.
     pub reason: String,
 }
 
@@ -191,18 +192,22 @@ fn blocker(survey: &LoadSurvey) -> Option<String> {
     if survey.shards.is_empty() {
         return Some("the cluster is not initialized".to_owned());
     }
-    // The node may be restarting, and its return would change the plan.
-    let node = survey.unreachable.first()?;
-    Some(format!("node {node} is unreachable"))
+    // Without a quorum, this node may be the one that is cut off.
+    (!survey.has_quorum(METADATA_SHARD)).then(|| "the metadata shard has no leader or no quorum".to_owned())
 }
 
 /// Returns `None` if the shard has no leader.
 fn describe(shard: ShardId, survey: &LoadSurvey, metadata: &ClusterMetadata) -> Option<BalanceShard> {
     let (leader, led) = survey.leader(shard)?;
     let (mut eligible, mut excluded) = (Vec::new(), Vec::new());
+    // A new leader would roll the move back.
+    let is_source = metadata
+        .moves
+        .values()
+        .any(|last| last.from == shard.0 && !last.phase.is_finished());
     for voter in &led.voters {
         let report = survey.nodes.get(voter).and_then(|reports| reports.get(&shard));
-        match exclusion(voter.0, report, led, metadata) {
+        match exclusion(voter.0, report, led, metadata).or(is_source.then_some("tenant_move")) {
             None => eligible.push(voter.0),
             Some(reason) => excluded.push(BalanceExclusion {
                 node: voter.0,

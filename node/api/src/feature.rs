@@ -29,6 +29,7 @@ pub(crate) fn on_both_listeners() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(health::livez))
         .routes(routes!(health::readyz))
+        .routes(routes!(health::readyz_active))
         .routes(routes!(openapi::document_json))
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use cluster::sites::SiteRole;
 use engine::{AppState, Engine};
 use futures::future::BoxFuture;
 use moka::future::Cache;
@@ -43,6 +44,8 @@ pub struct NodeControl {
 pub struct Readiness {
     /// The reasons why the node is not ready. Empty if it is ready.
     pub reasons: Vec<String>,
+    /// Whether the node belongs to a standby site.
+    pub is_standby: bool,
 }
 
 /// A function that checks whether this node is ready for traffic. See [`probe`].
@@ -86,12 +89,30 @@ pub async fn livez() -> axum::Json<Health> {
     extensions(("x-permission" = json!("public")))
 )]
 pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
-    let Readiness { reasons } = (state.extension::<NodeControl>().readiness)().await;
+    let Readiness { reasons, .. } = (state.extension::<NodeControl>().readiness)().await;
     if reasons.is_empty() {
         return Ok(ok());
     }
     let detail = reasons.join("; ");
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail))
+}
+
+/// Checks that this node is ready and belongs to the active site.
+///
+/// Use it for a load balancer or DNS failover in front of both sites. Without a standby site, it equals `/readyz`.
+///
+/// # Errors
+/// Returns `not_ready` with status 503 if the node is not ready or is a standby.
+#[utoipa::path(
+    get, path = "/readyz/active", tag = "health", responses((status = 200, body = Health)),
+    extensions(("x-permission" = json!("public")))
+)]
+pub async fn readyz_active(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
+    if (state.extension::<NodeControl>().readiness)().await.is_standby {
+        let detail = "the node belongs to the standby site";
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail));
+    }
+    readyz(State(state)).await
 }
 
 /// Returns this node's metrics in the Prometheus text format.
@@ -101,7 +122,7 @@ pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>,
     extensions(("x-permission" = json!("public")))
 )]
 pub async fn metrics(State(state): State<AppState>) -> Response {
-    let Readiness { reasons } = (state.extension::<NodeControl>().readiness)().await;
+    let Readiness { reasons, .. } = (state.extension::<NodeControl>().readiness)().await;
     runtime::metrics::ready(reasons.is_empty());
     let text = (state.extension::<NodeControl>().metrics)();
     (
@@ -127,6 +148,14 @@ pub async fn probe(engine: &Engine) -> Readiness {
             .map(|name| format!("background worker {name} keeps failing")),
     );
     let shards = engine.shards();
+    let site_problem = match shards.site_role() {
+        Some(SiteRole::Fenced) => Some("the node is fenced because another site was promoted; run `kaiwa site rejoin`"),
+        Some(SiteRole::Promoting) => Some("the node's site is being promoted"),
+        Some(SiteRole::Rejoining) => Some("the node is rejoining"),
+        _ if !shards.is_serving() => Some("the node has no lease from the witness or the other site"),
+        _ => None,
+    };
+    reasons.extend(site_problem.map(str::to_owned));
     if shards.disk_low() {
         reasons.push("the disk is nearly full".to_owned());
     }
@@ -136,7 +165,8 @@ pub async fn probe(engine: &Engine) -> Readiness {
             .iter()
             .map(|(shard, why)| format!("shard {shard} is closed: {why}")),
     );
-    let local = shards.local_shards();
+    let (mut local, metadata) = (shards.local_shards(), engine.metadata());
+    local.retain(|shard| !metadata.growth.is_pending(shard.0));
     if local.is_empty() && closed.is_empty() {
         reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
     }
@@ -148,7 +178,8 @@ pub async fn probe(engine: &Engine) -> Readiness {
             .map(|why| format!("shard {shard}: {why}"))
     });
     reasons.extend(futures::future::join_all(asked).await.into_iter().flatten());
-    Readiness { reasons }
+    let is_standby = shards.site_role() == Some(SiteRole::Standby);
+    Readiness { reasons, is_standby }
 }
 
 /// Returns a function for [`NodeControl::readiness`] that runs [`probe`] and caches the result for 500 ms.

@@ -65,6 +65,7 @@ pub mod router;
 pub mod search;
 pub mod snooze;
 pub mod tags;
+pub mod tenant_balancer;
 pub mod triage;
 pub mod views;
 

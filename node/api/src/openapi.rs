@@ -27,7 +27,7 @@ use crate::access::{Port, administers_workspace, operations, requirement_of};
 use crate::admin;
 
 /// The routes outside `/v1/admin/` that the admin port shares with the public port.
-const ON_BOTH_PORTS: [&str; 3] = ["/livez", "/readyz", "/openapi.json"];
+const ON_BOTH_PORTS: [&str; 4] = ["/livez", "/readyz", "/readyz/active", "/openapi.json"];
 
 const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this API to manage conversations, agents, contacts, \
     reports and the cluster.\n\n\
@@ -57,6 +57,8 @@ const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/admin/tenants/{tenant}/contacts/{customer}/orders",
     "/v1/reports/replay",
     "/v1/admin/tenants/{tenant}/reports/replay",
+    "/v1/admin/tenants/{tenant}/move",
+    "/v1/admin/tenants/{tenant}/placement",
     "/v1/admin/tenants/{tenant}/policy/try",
     "/v1/admin/tenants/{tenant}/automation/dry-run",
     "/v1/events",

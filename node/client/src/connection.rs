@@ -1,12 +1,12 @@
 //! The client's background task, which connects, performs the handshake, exchanges frames and reconnects.
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
 use rand::Rng;
 use routing::event::Phase;
-use routing::ids::{ConversationId, Epoch, Seq};
+use routing::ids::{ConversationId, Epoch};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -16,7 +16,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::outbox::Outbox;
 use super::{ClientEvent, ClientOptions, Instruction, Reply};
-use protocol::frames::{ClientEnvelope, ClientFrame, Conversation, ErrorFrame, ServerFrame, Welcome, close};
+use protocol::frames::{ClientEnvelope, ClientFrame, Conversation, ErrorFrame, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 
 type Socket = WebSocketStream<TcpStream>;
@@ -35,8 +35,7 @@ struct Connection {
     events: mpsc::Sender<ClientEvent>,
     connected: watch::Sender<Option<String>>,
     outbox: Outbox,
-    cursors: BTreeMap<ConversationId, Seq>,
-    agent_seq: Option<u64>,
+    resume: Resume,
     /// A buffer for an agent's conversation list while it arrives in several `snapshot_part` frames. The contents are
     /// merged into the final `snapshot` frame.
     desk_parts: Vec<Conversation>,
@@ -75,8 +74,7 @@ pub(super) async fn run(
     };
     let connection = Connection {
         outbox: Outbox::new(options.first_number),
-        cursors: options.resume.conversations.clone(),
-        agent_seq: options.resume.agent_seq,
+        resume: options.resume.clone(),
         desk_parts: Vec::new(),
         subject: String::new(),
         followed: HashSet::new(),
@@ -120,6 +118,7 @@ impl Connection {
                 Ok((socket, welcome)) => {
                     failures = 0;
                     self.update_nodes(&welcome);
+                    self.resume.enter_timeline(welcome.timeline);
                     self.subject.clone_from(&welcome.subject);
                     self.connected.send_replace(Some(url.clone()));
                     self.emit(ClientEvent::Connected {
@@ -193,10 +192,7 @@ impl Connection {
             frame: ClientFrame::Hello {
                 token: Some(self.options.token.clone()),
                 instance: self.options.instance,
-                resume: protocol::frames::Resume {
-                    conversations: self.cursors.clone(),
-                    agent_seq: self.agent_seq,
-                },
+                resume: self.resume.clone(),
             },
         };
         match timeout(self.options.connect_deadline, greeting(url, &hello)).await {
@@ -215,7 +211,7 @@ impl Connection {
 
     async fn converse(&mut self, mut socket: Socket) -> Disconnect {
         for conversation in self.followed.clone() {
-            let cursor = self.cursors.get(&conversation).copied().unwrap_or(0);
+            let cursor = self.resume.conversations.get(&conversation).copied().unwrap_or(0);
             let frame = ClientFrame::Follow { conversation, cursor };
             if let Err(end) = write(&mut socket, ClientEnvelope { id: 0, frame }).await {
                 return end;
@@ -322,11 +318,11 @@ impl Connection {
         match frame {
             ClientFrame::Follow { conversation, cursor } => {
                 self.followed.insert(*conversation);
-                self.cursors.insert(*conversation, *cursor);
+                self.resume.conversations.insert(*conversation, *cursor);
             }
             ClientFrame::Unfollow { conversation } => {
                 self.followed.remove(conversation);
-                self.cursors.remove(conversation);
+                self.resume.conversations.remove(conversation);
             }
             _ => {}
         }
@@ -406,7 +402,7 @@ impl Connection {
     async fn deliver(&mut self, socket: &mut Socket, frame: ServerFrame) -> Result<(), Disconnect> {
         if let ServerFrame::Entry(entry) = &frame {
             let conversation = entry.conversation;
-            let have = self.cursors.get(&conversation).copied().unwrap_or(0);
+            let have = self.resume.conversations.get(&conversation).copied().unwrap_or(0);
             if entry.seq <= have {
                 return Ok(());
             }
@@ -423,22 +419,22 @@ impl Connection {
                 };
                 return write(socket, ClientEnvelope { id: 0, frame }).await;
             }
-            self.cursors.insert(conversation, entry.seq);
+            self.resume.conversations.insert(conversation, entry.seq);
         }
         if let Some(agent_seq) = frame.agent_seq() {
             let is_desk = matches!(frame, ServerFrame::Snapshot { .. });
-            if !is_desk && self.agent_seq.is_some_and(|have| agent_seq <= have) {
+            if !is_desk && self.resume.agent_seq.is_some_and(|have| agent_seq <= have) {
                 return Ok(());
             }
-            self.agent_seq = Some(agent_seq);
+            self.resume.agent_seq = Some(agent_seq);
             self.update_epochs(&frame);
         }
         if let ServerFrame::Unassigned { conversation, .. } = &frame {
             self.lost.push_back(*conversation);
-            while self.cursors.len() > CURSORS_MAX
+            while self.resume.conversations.len() > CURSORS_MAX
                 && let Some(oldest) = self.lost.pop_front()
             {
-                self.cursors.remove(&oldest);
+                self.resume.conversations.remove(&oldest);
             }
         }
         self.emit(ClientEvent::Frame(frame)).await;

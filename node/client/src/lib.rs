@@ -101,7 +101,8 @@ pub enum ClientEvent {
     Connected {
         /// The WebSocket URL of the node.
         url: String,
-        /// The node's handshake response.
+        /// The node's handshake response. If its `timeline` has changed, discard the entries received so far. The
+        /// transcripts then arrive again from the start.
         welcome: Welcome,
     },
     /// The connection was lost or could not be established. The client retries automatically.

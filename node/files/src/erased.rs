@@ -102,5 +102,5 @@ async fn delete_object(service: &FileService, tenant: TenantId, stored: StoredFi
         conversation: stored.conversation,
         file: stored.file,
     };
-    store.remove(&whose).await
+    store.remove_erased(&whose).await
 }

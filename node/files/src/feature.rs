@@ -36,6 +36,9 @@ impl Feature for FilesFeature {
     }
 
     fn start(&self, engine: &Engine, _: &AppState) {
+        if let Some((store, hook)) = self.files.store.as_ref().zip(engine.archive().before_delete().get()) {
+            store.before_delete.get_or_init(|| hook.clone());
+        }
         let arguments = (engine.clone(), Arc::clone(&self.files));
         engine
             .workers()

@@ -4,7 +4,7 @@
 //! separately.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -19,7 +19,7 @@ use routing::files::Blob;
 use routing::limits::FILE_PART_MAX_BYTES;
 use runtime::config::FileSettings;
 use runtime::metrics;
-use runtime::object_store::{S3_SCHEME, S3Options, Timeouts, is_missing};
+use runtime::object_store::{BeforeDelete, Deletion, DeletionKind, Timeouts, is_missing, open_attachments};
 use tokio::time::timeout;
 
 /// The timeout for writing a file to the object store. If it expires, the file remains in the cluster's own storage.
@@ -54,23 +54,14 @@ fn part_offset(offset: u64) -> u64 {
 pub struct FileStore {
     objects: Arc<dyn ObjectStore>,
     cooldown_until: Mutex<Option<Instant>>,
+    pub(crate) before_delete: OnceLock<BeforeDelete>,
 }
 
 impl FileStore {
     pub(super) fn new(settings: &FileSettings) -> Result<Option<Self>> {
-        let (Some(bucket), Some(key), Some(secret)) = (&settings.bucket, &settings.access_key, &settings.secret_key)
-        else {
-            return Ok(None);
-        };
-        let options = S3Options {
-            endpoint_url: settings.endpoint_url.clone(),
-            region: settings.region.clone(),
-            access_key: Some(key.clone()),
-            secret_key: Some(secret.clone()),
-            session_token: None,
-        };
-        Ok(Some(Self {
-            objects: runtime::object_store::open(&format!("{S3_SCHEME}{bucket}"), &options, Timeouts::INTERACTIVE)?,
+        Ok(open_attachments(settings, Timeouts::INTERACTIVE)?.map(|objects| Self {
+            objects,
+            before_delete: OnceLock::new(),
             cooldown_until: Mutex::default(),
         }))
     }
@@ -142,10 +133,19 @@ impl FileStore {
     ///
     /// Returns an error if the store is unreachable or rejects the request.
     pub async fn remove(&self, whose: &FileRef) -> Result<()> {
-        self.delete(&name(whose)).await
+        self.delete(&name(whose), DeletionKind::Attachment).await
     }
 
-    async fn delete(&self, path: &Path) -> Result<()> {
+    /// Like [`Self::remove`], but also fails while the object cannot be preserved for point-in-time restore.
+    pub(crate) async fn remove_erased(&self, whose: &FileRef) -> Result<()> {
+        self.delete(&name(whose), DeletionKind::ErasedAttachment).await
+    }
+
+    async fn delete(&self, path: &Path, kind: DeletionKind) -> Result<()> {
+        if let Some(preserve) = self.before_delete.get() {
+            let (store, path) = (self.objects.clone(), path.clone());
+            preserve(Deletion { kind, store, path }).await?;
+        }
         let deleted = match self.objects.delete(path).await {
             Err(error) if is_missing(&error) => Ok(()),
             result => result,
@@ -163,7 +163,7 @@ impl FileStore {
         let prefix = Path::from(tenant.to_string());
         let objects: Vec<_> = self.objects.list(Some(&prefix)).try_collect().await?;
         for object in &objects {
-            self.delete(&object.location).await?;
+            self.delete(&object.location, DeletionKind::ErasedAttachment).await?;
         }
         Ok(objects.len())
     }

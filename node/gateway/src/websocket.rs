@@ -114,6 +114,14 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     fn check_accepting(&self) -> Result<(), Problem> {
+        if !self.backend.is_site_serving() {
+            let detail = "this node's site is not serving; connect to another node";
+            return Err(Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "site_unavailable",
+                detail,
+            ));
+        }
         if self.backend.draining() {
             let detail = "this node is draining; connect to another node";
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "draining", detail));

@@ -10,6 +10,7 @@ pub mod kinds;
 pub mod reference;
 pub mod search;
 pub mod settings;
+pub mod site;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +27,9 @@ use ipnet::IpNet;
 use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};
 use tracing_subscriber::EnvFilter;
 
-pub use self::archive::{AnalyticsSettings, ArchiveSettings, S3_SCHEME, S3Options};
+pub use self::archive::{
+    AnalyticsSettings, ArchiveSettings, BACKUP_KEY_MIN_BYTES, LogArchiveSettings, S3_SCHEME, S3Options,
+};
 use self::settings::{SECTIONS, SETTINGS, Setting};
 use crate::egress::Allowlist;
 
@@ -296,6 +299,8 @@ pub struct NodeConfig {
     pub cluster: ClusterSettings,
     /// The node's ID, data directory and addresses.
     pub node: NodeSettings,
+    /// The node's site and the witness.
+    pub site: site::SiteSettings,
     /// The files for mutual TLS between nodes, or `None` if `insecure_plaintext = true` is set.
     pub tls: Option<TlsFiles>,
     /// The settings for authenticating tokens and admin keys.
@@ -314,6 +319,8 @@ pub struct NodeConfig {
     pub archive: ArchiveSettings,
     /// The settings for the continuous export of Parquet files.
     pub analytics: AnalyticsSettings,
+    /// The settings for archiving the Raft log.
+    pub log_archive: LogArchiveSettings,
     /// The private destinations that tenants may configure (`egress.allow`).
     pub egress: Allowlist,
     /// The mail server for invitations and password resets.
@@ -416,6 +423,7 @@ impl NodeConfig {
             advertise: self.node.cluster_advertise.clone(),
             peer_addresses: self.node.cluster_peers.clone(),
             tls: self.tls.clone(),
+            site: self.site.to_cluster_config(),
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
             snapshot_log_bytes: self.cluster.snapshot_log_bytes,
@@ -425,6 +433,7 @@ impl NodeConfig {
             auto_upgrade_after: unless_0(self.cluster.auto_upgrade_after_s),
             consistency_check_interval: unless_0(self.cluster.consistency_check_interval_s),
             erasure_deadline: unless_0(self.cluster.erasure_deadline_s),
+            log_archive_hold_bytes: self.log_archive.url.as_ref().map(|_| self.log_archive.hold_bytes),
         }
     }
 }
@@ -568,11 +577,15 @@ impl<'a> Draft<'a> {
             }
         }
         self.finish_addresses(errors);
+        self.finish_site(errors);
         self.finish_times(errors);
         self.finish_origins(errors);
         self.finish_files(errors);
         self.finish_archive(errors);
-        self.finish_analytics(errors);
+        if let Some(url) = &self.config.analytics.url {
+            self.check_store("analytics", url, &self.config.analytics.s3, errors);
+        }
+        self.finish_log_archive(errors);
         self.finish_mail(errors);
         self.finish_search(errors);
         self.finish_embeddings(errors);
@@ -721,21 +734,44 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish_analytics(&self, errors: &mut InputErrors) {
-        let (analytics, path) = (&self.config.analytics, "analytics.url");
-        let Some(url) = &analytics.url else { return };
+    /// Checks the `url` of a section, and that a bucket has credentials.
+    fn check_store(&self, section: &str, url: &str, s3: &S3Options, errors: &mut InputErrors) {
+        let path = format!("{section}.url");
         if url.starts_with(S3_SCHEME) {
             let keys = [
-                ("analytics.access_key", analytics.s3.access_key.is_some()),
-                ("analytics.secret_key", analytics.s3.secret_key.is_some()),
+                ("access_key", s3.access_key.is_some()),
+                ("secret_key", s3.secret_key.is_some()),
             ];
-            for (path, _) in keys.iter().filter(|(_, given)| !given) {
-                let hint = "this setting is required when `analytics.url` names a bucket";
-                errors.add(InputLocation::File, path, "missing", hint);
+            for (key, _) in keys.iter().filter(|(_, given)| !given) {
+                let hint = format!("this setting is required when `{path}` names a bucket");
+                errors.add(
+                    InputLocation::File,
+                    format!("{section}.{key}").as_str(),
+                    "missing",
+                    hint.as_str(),
+                );
             }
         } else if !url.starts_with('/') {
             let hint = "use `s3://bucket/prefix` or the absolute path of a directory";
-            errors.add(self.place_of(path), path, "not a bucket or a directory", hint);
+            errors.add(self.place_of(&path), path.as_str(), "not a bucket or a directory", hint);
+        }
+    }
+
+    fn finish_log_archive(&self, errors: &mut InputErrors) {
+        let settings = &self.config.log_archive;
+        let Some(url) = &settings.url else { return };
+        self.check_store("log_archive", url, &settings.s3, errors);
+        if (settings.backup_key.as_ref()).is_some_and(|key| key.0.len() < BACKUP_KEY_MIN_BYTES) {
+            let path = "log_archive.backup_key";
+            let hint = "use at least 32 random bytes, such as the output of `openssl rand -hex 32`";
+            errors.add(self.place_of(path), path, "too short", hint);
+        }
+        // A compaction waits a sixteenth of the deadline for the archive, which must be several intervals.
+        if (1..settings.interval_s * 64).contains(&self.config.cluster.erasure_deadline_s) {
+            let path = "log_archive.interval_s";
+            let hint =
+                "use at most 1/64 of `cluster.erasure_deadline_s`, or entries are purged before they are archived";
+            errors.add(self.place_of(path), path, "too long", hint);
         }
     }
 

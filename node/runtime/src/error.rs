@@ -77,6 +77,12 @@ pub enum EngineError {
     /// A search has an invalid cursor or filter, or is too broad. Contains the reason.
     #[error("{0}")]
     InvalidSearch(String),
+    /// The tenant sends so many commands that it slows down others on its shard. The command had no effect.
+    #[error("the workspace is throttled because its traffic slows down others; try again in {retry_after_ms} ms")]
+    TenantThrottled {
+        /// The suggested delay before retrying, in milliseconds.
+        retry_after_ms: u64,
+    },
 }
 
 /// Returns the error message for a rejected command, with timestamps shown as dates. The state machine cannot format
@@ -115,6 +121,7 @@ impl EngineError {
             Self::NotSwitchedOn { .. } => "feature_not_enabled",
             Self::EncryptionKeyUnavailable => "encryption_key_unavailable",
             Self::RequestQuotaExceeded { .. } => "quota_exceeded",
+            Self::TenantThrottled { .. } => "tenant_throttled",
         }
     }
 
@@ -140,7 +147,7 @@ impl EngineError {
             Self::UnknownTenant => 404,
             Self::NotSwitchedOn { .. } => 409,
             Self::NoLeader | Self::Stopping | Self::EncryptionKeyUnavailable => 503,
-            Self::Overloaded { .. } | Self::RequestQuotaExceeded { .. } => 429,
+            Self::Overloaded { .. } | Self::RequestQuotaExceeded { .. } | Self::TenantThrottled { .. } => 429,
             Self::OutcomeUnknown => 504,
             Self::ArchiveUnavailable(_) | Self::ArchiveBusy => 503,
             Self::Internal(_) | Self::ArchiveCorrupt(_) | Self::ArchiveNotCached => 500,

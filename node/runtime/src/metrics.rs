@@ -10,6 +10,7 @@ pub mod automation;
 pub mod counted;
 mod expiring;
 pub mod inbox;
+pub mod log_archive;
 pub mod process;
 pub mod retrieval;
 pub mod signals;
@@ -760,10 +761,35 @@ pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }
 
+/// Reports the number of directories that hold this node's data from before it rejoined.
+pub fn diverged_directories(count: usize) {
+    gauge!("kaiwa_site_diverged_directories").set(count as f64);
+}
+
 /// Reports whether the leader balancer is enabled, and the number of transfers in its plan.
 pub fn balancer(enabled: bool, planned_transfers: usize) {
     gauge!("kaiwa_balancer_enabled").set(f64::from(u8::from(enabled)));
     gauge!("kaiwa_balancer_planned_transfers").set(planned_transfers as f64);
+}
+
+/// Sets the number of tenant moves in the balancer's plan.
+pub fn balancer_planned_moves(moves: usize) {
+    gauge!("kaiwa_balancer_planned_moves").set(moves as f64);
+}
+
+/// Sets the number of shards that are being created.
+pub fn shards_pending(shards: u32) {
+    gauge!("kaiwa_shards_pending").set(f64::from(shards));
+}
+
+/// Sets the commands per second to which a tenant is throttled.
+pub fn tenant_throttle_limit(tenant: &str, limit: f64) {
+    gauge!("kaiwa_tenant_throttle_limit", "tenant" => tenant.to_owned()).set(limit);
+}
+
+/// Counts a command of a throttled tenant, by outcome: `delayed` or `rejected`.
+pub fn command_throttled(outcome: &'static str) {
+    counter!("kaiwa_commands_throttled_total", "outcome" => outcome).increment(1);
 }
 
 /// Reports a tenant's search index: its lag in events and time, its numbers of conversations and contacts, and the
@@ -803,6 +829,19 @@ pub fn unseal_failure(reason: &'static str) {
 /// Counts an embedded search index that was deleted because it was unusable.
 pub fn search_index_discarded() {
     counter!("kaiwa_search_indexes_discarded_total").increment(1);
+}
+
+/// Counts a tenant move that this node finished, by outcome: `completed` or `rolled_back`.
+pub fn tenant_move_finished(outcome: &'static str, pause: Option<Duration>) {
+    counter!("kaiwa_tenant_moves_total", "outcome" => outcome).increment(1);
+    if let Some(pause) = pause {
+        gauge!("kaiwa_tenant_move_pause_seconds").set(pause.as_secs_f64());
+    }
+}
+
+/// Sets the age of the oldest unfinished tenant move, which is zero if there is none.
+pub fn tenant_move_age(age: Duration) {
+    gauge!("kaiwa_tenant_move_age_seconds").set(age.as_secs_f64());
 }
 
 /// Sets the number of tenants' data keys in one state: `current`, `previous`, `unwrapped` or `unavailable`.

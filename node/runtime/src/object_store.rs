@@ -15,6 +15,7 @@ use object_store::prefix::PrefixStore;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 
 use self::connector::Connector;
+use crate::config::FileSettings;
 pub use crate::config::{S3_SCHEME, S3Options};
 
 const DEFAULT_REGION: &str = "us-east-1";
@@ -49,6 +50,30 @@ impl Timeouts {
     };
 }
 
+/// What a [`Deletion`] removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeletionKind {
+    /// An object of the archive of closed conversations.
+    ArchiveObject,
+    /// An attachment of an erased conversation or a deleted tenant.
+    ErasedAttachment,
+    /// An attachment whose deletion cannot be postponed, for example because a client waits for it.
+    Attachment,
+}
+
+/// An object that is about to be deleted. It may be gone already.
+pub struct Deletion {
+    /// What the object holds.
+    pub kind: DeletionKind,
+    /// The store that holds the object.
+    pub store: Arc<dyn ObjectStore>,
+    /// The object's name, `<tenant>/<id>`.
+    pub path: Path,
+}
+
+/// A hook that preserves an object for point-in-time restore. If it fails, the deletion must be retried later.
+pub type BeforeDelete = Arc<dyn Fn(Deletion) -> futures::future::BoxFuture<'static, Result<()>> + Send + Sync>;
+
 /// Returns the time that a timeout should allow for transferring `bytes`.
 pub fn transfer_time(bytes: u64) -> Duration {
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
@@ -64,6 +89,24 @@ pub fn open(url: &str, s3: &S3Options, timeouts: Timeouts) -> Result<Arc<dyn Obj
     }
     ensure!(!url.contains("://"), "{url}: expected `s3://bucket/prefix` or a path");
     open_directory(url.as_ref())
+}
+
+/// Opens the bucket for attachments, if one is configured. It sends no request.
+///
+/// # Errors
+/// Fails if the bucket's name or the endpoint is invalid.
+pub fn open_attachments(settings: &FileSettings, timeouts: Timeouts) -> Result<Option<Arc<dyn ObjectStore>>> {
+    let (Some(bucket), Some(key), Some(secret)) = (&settings.bucket, &settings.access_key, &settings.secret_key) else {
+        return Ok(None);
+    };
+    let options = S3Options {
+        endpoint_url: settings.endpoint_url.clone(),
+        region: settings.region.clone(),
+        access_key: Some(key.clone()),
+        secret_key: Some(secret.clone()),
+        session_token: None,
+    };
+    open(&format!("{S3_SCHEME}{bucket}"), &options, timeouts).map(Some)
 }
 
 /// Opens a directory, and creates it if it is missing.

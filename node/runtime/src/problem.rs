@@ -146,6 +146,7 @@ impl From<EngineError> for Problem {
                 Some(retry_after_ms.max(10))
             }
             EngineError::Rejected(Rejection::TooManyUploads) => Some(RETRY_AFTER_MS),
+            EngineError::TenantThrottled { retry_after_ms } => Some(retry_after_ms),
             EngineError::NoLeader => Some(100),
             EngineError::SearchUnavailable => Some(RETRY_AFTER_MS),
             EngineError::OutcomeUnknown => Some(50),

@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -43,6 +44,7 @@ pub struct OpenSearchIndex {
     /// The start of every index name, up to the tenant.
     prefix: String,
     shards: u64,
+    timeline: AtomicU64,
     /// The alias of the index whose position each tenant's writer has last read.
     aliases: Mutex<BTreeMap<TenantId, String>>,
 }
@@ -63,6 +65,7 @@ impl OpenSearchIndex {
             client: Client::new(settings)?,
             prefix: format!("kaiwa-{cluster_id}-"),
             shards: settings.shards,
+            timeline: AtomicU64::new(0),
             aliases: Mutex::default(),
         })
     }
@@ -72,10 +75,13 @@ impl OpenSearchIndex {
     }
 
     fn alias_prefix(&self, tenant: TenantId) -> String {
-        format!("{}-v{VERSION}-", self.index_name(tenant))
+        match self.timeline.load(Ordering::Relaxed) {
+            0 => format!("{}-v{VERSION}-", self.index_name(tenant)),
+            timeline => format!("{}-v{VERSION}t{timeline}-", self.index_name(tenant)),
+        }
     }
 
-    /// Looks up the alias to write to. An index without one has another version, or was not created by kaiwa.
+    /// Looks up the alias to write to. An index without one has another version or timeline, or is foreign.
     async fn load_alias(&self, tenant: TenantId) -> Result<String, SearchError> {
         let (index, prefix) = (self.index_name(tenant), self.alias_prefix(tenant));
         let response = self.client.call(Method::GET, &format!("{index}/_alias")).await?;
@@ -159,6 +165,10 @@ fn steps(changes: Vec<Change>, version: u64) -> Vec<Step> {
 
 #[async_trait]
 impl SearchIndex for OpenSearchIndex {
+    fn set_timeline(&self, timeline: u64) {
+        self.timeline.store(timeline, Ordering::Relaxed);
+    }
+
     fn is_shared(&self) -> bool {
         true
     }

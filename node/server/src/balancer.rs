@@ -13,27 +13,33 @@ use engine::Engine;
 use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long all nodes must respond, and all shards keep their leaders and voters, before a transfer. This spaces the
-/// transfers and avoids them during a rolling restart.
+/// How long the same nodes must respond, and all shards keep their leaders and voters, before a transfer. This spaces
+/// the transfers and avoids them during a rolling restart.
 const STABLE_FOR: Duration = Duration::from_secs(30);
+/// The same while a node is unreachable. It may only be restarting, and its return would change the plan.
+const DEGRADED_STABLE_FOR: Duration = Duration::from_secs(60);
 
 /// Balances shard leaders until the future is dropped.
 pub(crate) async fn run(engine: Engine) {
-    let (mut known, mut since) = (Vec::new(), Instant::now());
+    let (mut known, mut since) = (None, Instant::now());
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let survey = engine.shards().survey_load().await;
         let metadata = engine.metadata();
         let planned = plan(&survey, &metadata);
         runtime::metrics::balancer(planned.enabled, planned.transfers.len());
-        let current = leaderships(&survey);
+        let stable_for = match survey.unreachable.is_empty() {
+            true => STABLE_FOR,
+            false => DEGRADED_STABLE_FOR,
+        };
+        let current = Some((leaderships(&survey), survey.unreachable));
         if known != current {
             (known, since) = (current, Instant::now());
         }
         if let Some(next) = planned.transfers.first()
             && planned.enabled
             && next.from == engine.shards().node().0
-            && since.elapsed() >= STABLE_FOR
+            && since.elapsed() >= stable_for
             // This node may not have applied the off switch yet.
             && engine.refresh_metadata().await.is_ok()
             && engine.metadata().balancer == metadata.balancer
@@ -47,11 +53,8 @@ pub(crate) async fn run(engine: Engine) {
     }
 }
 
-/// Returns each shard's leader, term and voters, or nothing while a node is unreachable.
+/// Returns each shard's leader, term and voters.
 fn leaderships(survey: &LoadSurvey) -> Vec<(NodeId, Option<u64>, BTreeSet<NodeId>)> {
-    if !survey.unreachable.is_empty() {
-        return Vec::new();
-    }
     let leaders = survey.shards.iter().filter_map(|shard| survey.leader(*shard));
     leaders
         .map(|(node, report)| (node, report.leader_term, report.voters.clone()))

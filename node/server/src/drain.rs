@@ -310,7 +310,8 @@ fn redirect(engine: &Engine, sockets: &[u64], turn: usize) {
     let (mut responding, mut silent) = (Vec::new(), Vec::new());
     for (&node, url) in &metadata.nodes {
         if node != status.node.0 && !metadata.draining.contains(&node) {
-            match status.versions.contains_key(&NodeId(node)) {
+            let is_nearby = engine.shards().site_of(NodeId(node)) == engine.shards().site_of(status.node);
+            match is_nearby && status.versions.contains_key(&NodeId(node)) {
                 true => responding.push(url.clone()),
                 false => silent.push(url.clone()),
             }

@@ -25,9 +25,13 @@
 mod balancer;
 mod drain;
 mod features;
+mod flood_control;
 pub mod reload;
+mod sites;
+mod tenant_balancer;
 #[cfg(test)]
 mod tests;
+pub mod witness;
 mod workers;
 
 use std::net::SocketAddr;
@@ -37,6 +41,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use api::ApiFeature;
+use api::admin::sites::SiteControl;
 use api::health::{self, NodeControl};
 use api::router::Routers;
 use archive::Store;
@@ -77,6 +82,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::drain::Drainer;
 use crate::reload::Reloader;
+pub use crate::sites::RestartRequired;
 
 /// How long to retry binding an address that is in use, because the previous process may still be exiting.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,6 +112,7 @@ pub struct StopCondition {
 ///
 /// Fails at startup if the data directory has an incompatible format, a certificate cannot be loaded, an address cannot
 /// be bound, or storage cannot be opened. Fails later if a listener stops, or with [`StorageFailed`] if storage fails.
+/// Returns [`RestartRequired`] if the node was told to rejoin.
 pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Result<()> {
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
@@ -132,6 +139,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         }),
         None => None,
     };
+    sites::prepare_rejoin(&config.node.data_dir)?;
     let mut features = features::all(&config, lmtp)?;
     let failed = config.node.data_dir.join(STORAGE_FAILED);
     report_failure(&failed);
@@ -151,7 +159,11 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     let drainer = Drainer::start(&engine);
     let node = node_control(&config, &engine, &reloader, drainer.clone());
     features.push(Arc::new(ApiFeature { node }));
-    let extensions = install_all(&features).context("the node cannot start")?;
+    let mut extensions = install_all(&features).context("the node cannot start")?;
+    if config.site.name.is_some() {
+        let (shards, data_dir) = (engine.shards().clone(), config.node.data_dir.clone());
+        extensions.insert(SiteControl { shards, data_dir });
+    }
     let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
     let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
     let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
@@ -185,8 +197,9 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
         cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
     );
-    tokio::select! {
-        () = wait_for_shutdown(until) => {}
+    let must_restart = tokio::select! {
+        () = wait_for_shutdown(until) => false,
+        () = engine.shards().restart_required() => true,
         // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
         (ended, ..) = select_all(&mut servers) => bail!("a network listener stopped unexpectedly: {ended:?}"),
         // The cluster layer has already logged this failure.
@@ -195,10 +208,11 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
             let _ = std::fs::write(failed, &why);
             return Err(StorageFailed(why).into());
         }
-    }
+    };
 
     let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
-    if tokio::time::timeout(drain_limit, drainer.shut_down()).await.is_err() {
+    // A fenced node has nothing to hand over.
+    if !must_restart && tokio::time::timeout(drain_limit, drainer.shut_down()).await.is_err() {
         tracing::warn!(
             seconds = config.node.drain_timeout_s,
             "the drain timed out; continuing to shut down"
@@ -215,6 +229,9 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     engine.workers().stop();
     engine.shards().stop().await;
     tracing::info!("stopped");
+    if must_restart {
+        return Err(RestartRequired.into());
+    }
     Ok(())
 }
 
@@ -242,6 +259,8 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
     let keys = keys.map(|key| key.key.as_str());
     let of_store = config.files.secret_key.iter().chain(&config.archive.s3.secret_key);
     let of_store = of_store.chain(&config.analytics.s3.secret_key);
+    let of_store = of_store.chain(&config.log_archive.s3.secret_key);
+    let of_store = of_store.chain(&config.log_archive.backup_key);
     let of_store = of_store.map(|secret| secret.0.as_str());
     if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(
@@ -301,11 +320,15 @@ fn open_archive(config: &NodeConfig) -> Result<(Store, Option<Store>)> {
 
 fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>, drainer: Drainer) -> NodeControl {
     let (to_measure, reloader) = (engine.clone(), Arc::clone(reloader));
+    let site_dir = config.site.name.as_ref().map(|_| config.node.data_dir.clone());
     NodeControl {
         readiness: health::cached_readiness(engine.clone()),
         metrics: Arc::new(move || {
             to_measure.shards().report_metrics();
             to_measure.metadata().backups.report_metrics();
+            if let Some(data_dir) = &site_dir {
+                metrics::diverged_directories(cluster::recovery::diverged_dirs(data_dir).len());
+            }
             metrics::render()
         }),
         drain: Arc::new(move |action| Box::pin(drainer.clone().handle(action))),

@@ -144,6 +144,14 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
             "archive.secret_key",
             running.archive.s3.secret_key != read.archive.s3.secret_key,
         ),
+        (
+            "log_archive.secret_key",
+            running.log_archive.s3.secret_key != read.log_archive.s3.secret_key,
+        ),
+        (
+            "log_archive.backup_key",
+            running.log_archive.backup_key != read.log_archive.backup_key,
+        ),
         ("mail.password", running.mail.password != read.mail.password),
         (ENCRYPTION_KEYS, running.encryption_keys != read.encryption_keys),
     ];

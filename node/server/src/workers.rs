@@ -34,6 +34,14 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
         placement::run(engine, replace_after)
     });
     workers.spawn_with("balancer", engine.clone(), crate::balancer::run);
+    workers.spawn_with("tenant_balancer", engine.clone(), crate::tenant_balancer::run);
+    workers.spawn_with("flood_control", engine.clone(), crate::flood_control::run);
+    workers.spawn_with("shard_growth", engine.clone(), engine::engine::growth::run);
+    if config.site.name.is_some() {
+        workers.spawn_with("site_redirect", engine.clone(), crate::sites::redirect_clients);
+    }
+    workers.spawn_with("tenant_moves", engine.clone(), engine::moves::run);
+    workers.spawn_with("moved_rows", engine.clone(), engine::moves::remove_rows);
     workers.spawn_with("agent_cache", engine.clone(), agent_cache::run);
     let quotas = QuotaEnforcer::new(config.quotas);
     workers.spawn_with("tenants", (engine.clone(), quotas), |(engine, quotas)| {
@@ -42,6 +50,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     let (settings, data_dir) = (config.search.clone(), config.node.data_dir.clone());
     let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&settings, &data_dir, &cluster.to_string()));
     indexing::start(engine, open, config.to_cluster_config().erasure_deadline);
+    backup::shipper::start(engine, config);
     engine::archiver::start(engine, config);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {

@@ -1,20 +1,23 @@
 //! `kaiwa backup` and `kaiwa restore`: create, verify, prune and restore backups.
 
-mod encryption;
-mod objects;
-mod progress;
-mod store;
+mod point_in_time;
 mod syncing;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ::backup::encryption;
+use ::backup::inventory::Inventory;
+use ::backup::objects::{self, BackupObjects, DamagedCopy, TenantObject};
+use ::backup::progress::Progress;
+use ::backup::store::{BackupFile, PendingFile, Store};
 use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore_with, state_of, verify};
 use ::cluster::error::StartError;
+use ::cluster::log_archive::Timeline;
 use ::cluster::state_machine::ShardId;
 use ::cluster::status::ClusterId;
 use anyhow::{Context, anyhow, ensure};
@@ -22,22 +25,23 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use routing::command::FORMAT;
 use routing::ids::TenantId;
+use routing::state::State;
 
-use self::objects::{BackupObjects, DamagedCopy, TenantObject};
-use self::progress::Progress;
-use self::store::{BackupFile, PendingFile, Store};
+use self::point_in_time::PointInTime;
 use self::syncing::SyncingFile;
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, counted, print_line};
 use engine::metadata::read_state;
-use engine::metadata::{BackupRun, METADATA_SHARD, TenantRecord};
+use engine::metadata::{BackupRun, ClusterMetadata, METADATA_SHARD, TenantRecord};
+use engine::moves::Cut;
 use engine::store::tenant_filter::{AllTenants, TenantFilter};
 use protocol::status::StatusBody;
-use runtime::config::NodeConfig;
+use runtime::config::{BACKUP_KEY_MIN_BYTES, NodeConfig};
 
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
-const SECRET_MIN_BYTES: usize = 32;
+/// How often a backup is taken before giving up, if tenant moves keep making its shards disagree.
+const CREATE_ATTEMPTS: usize = 4;
 /// The largest existing backup file that `kaiwa backup create` verifies in full before writing a new backup. To avoid
 /// long downloads, it checks only the header of larger files, except for the metadata shard.
 const SMALL_FILE_BYTES: u64 = 4 << 20;
@@ -72,6 +76,14 @@ pub(super) enum BackupCommand {
         #[command(flatten)]
         admin_key: KeyArg,
     },
+    /// Print the periods that `kaiwa restore --time` can restore, and any gaps in the archived log
+    List {
+        /// Backup location: a directory or `s3://bucket/prefix`
+        #[arg(value_name = "LOCATION")]
+        location: String,
+        #[command(flatten)]
+        key: SecretArg,
+    },
     /// Check the integrity of every file that a restore needs, and print a summary for each shard
     Verify {
         /// Backup location: a directory or `s3://bucket/prefix`
@@ -82,10 +94,13 @@ pub(super) enum BackupCommand {
         #[command(flatten)]
         damaged: DamagedArg,
     },
-    /// Delete the files before the last full backup, and the archive objects that no remaining file needs.
+    /// Delete the backups and the archived log before the last full backup, and the objects that only they need.
     ///
     /// Do not run this while a backup to the same location is in progress.
     Prune {
+        /// Keep what is needed to restore any time within this period, such as `7d`
+        #[arg(long, value_name = "DURATION", value_parser = super::duration)]
+        keep: Option<Duration>,
         /// Backup location: a directory or `s3://bucket/prefix`
         #[arg(value_name = "LOCATION")]
         location: String,
@@ -150,9 +165,9 @@ impl std::fmt::Debug for SecretArg {
 impl SecretArg {
     fn get(&self) -> Result<Option<&str>, CliError> {
         match self.secret.as_deref().filter(|secret| !secret.is_empty()) {
-            Some(short) if short.len() < SECRET_MIN_BYTES => {
+            Some(short) if short.len() < BACKUP_KEY_MIN_BYTES => {
                 let why = format!(
-                    "the backup key is {} bytes long, but must be at least {SECRET_MIN_BYTES} bytes",
+                    "the backup key is {} bytes long, but must be at least {BACKUP_KEY_MIN_BYTES} bytes",
                     short.len()
                 );
                 Err(CliError::Usage(why))
@@ -177,6 +192,10 @@ pub(super) struct RestoreArgs {
     /// Restore only the tenant with this name or ID (`ten_…`). Use the same value on all nodes
     #[arg(long, value_name = "TENANT")]
     tenant: Option<String>,
+    /// Restore the state at this time from the archived log, such as `2026-12-30T09:15:00Z`. Use the same value on all
+    /// nodes. Without it, the latest backup is restored
+    #[arg(long, value_name = "TIME", value_parser = point_in_time::parse_time)]
+    time: Option<u64>,
     #[command(flatten)]
     key: SecretArg,
     #[command(flatten)]
@@ -201,17 +220,24 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
             block_on(create_and_record(&location, full, &key, &admins))?
         }
-        BackupCommand::Prune { location, key, damaged } => block_on(prune(&location, &key, damaged))?,
+        BackupCommand::List { location, key } => Ok(block_on(point_in_time::list(&location, key.get()?))??),
+        BackupCommand::Prune {
+            keep,
+            location,
+            key,
+            damaged,
+        } => block_on(prune(&location, keep, &key, damaged))?,
         BackupCommand::Verify { location, key, damaged } => block_on(verify_all(&location, &key, damaged))?,
     }
 }
 
 async fn verify_all(location: &str, key: &SecretArg, damaged: DamagedArg) -> Result<(), CliError> {
+    let mut states = BackupStates::default();
     let (store, secret) = (Store::at(location)?, key.get()?);
     for (shard, files) in some_files(&store, location).await? {
         let chain = verified_chain(&store, &files, secret).await?;
         if let Some((BackupInfo { index, at_ms, .. }, newest)) = chain.last() {
-            verify_objects(&store, secret, shard, &listed_objects(shard, newest, secret)?, damaged).await?;
+            verify_objects(&store, secret, shard, &states.add(shard, newest, secret)?, damaged).await?;
             let (older, needed) = files.split_at(files.len() - chain.len());
             let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
             let (count, kibibytes, at) = (counted(needed.len(), "file"), bytes.div_ceil(1 << 10), when(*at_ms));
@@ -226,18 +252,52 @@ async fn verify_all(location: &str, key: &SecretArg, damaged: DamagedArg) -> Res
             }
         }
     }
-    Ok(())
+    states.check().context(INTERRUPTED_BACKUP)?;
+    Ok(point_in_time::verify_log(&store, secret).await?)
 }
 
-/// Returns the archive objects that a backup file needs, and rewinds the file.
-fn listed_objects(shard: ShardId, mut file: &File, secret: Option<&str>) -> anyhow::Result<Vec<TenantObject>> {
-    if shard == METADATA_SHARD {
-        return Ok(Vec::new());
-    }
-    let listed = objects::listed_in(open(file.try_clone()?, secret)?)?;
-    file.rewind()?;
-    Ok(listed)
+const INTERRUPTED_BACKUP: &str = "the shards' newest files are from different runs: take another backup, or move the files \
+                                  of the interrupted run out of this location";
+
+/// What one backup file of each shard says about the shards' tenants.
+#[derive(Default)]
+struct BackupStates {
+    metadata: Arc<ClusterMetadata>,
+    cut: Cut,
+    shards: BTreeSet<ShardId>,
 }
+
+impl BackupStates {
+    /// Reads the state in a backup file and rewinds the file. Returns the archive objects that it needs.
+    fn add(&mut self, shard: ShardId, mut file: &File, secret: Option<&str>) -> anyhow::Result<Vec<TenantObject>> {
+        let state = state_of(
+            open(file.try_clone()?, secret)?,
+            FORMAT,
+            runtime::next_format::supported_versions(),
+        )?;
+        file.rewind()?;
+        if shard == METADATA_SHARD {
+            self.metadata = read_state(&mut state.as_slice())?;
+            return Ok(Vec::new());
+        }
+        let state = State::read(&mut state.as_slice())?;
+        self.cut.add(shard, &state);
+        self.shards.insert(shard);
+        Ok(objects::listed_in(&state))
+    }
+
+    /// Fails if a shard was added or a tenant moved between the times at which the shards were backed up.
+    fn check(&self) -> Result<(), ShardsDisagree> {
+        if let Some(shard) = (1..=self.metadata.growth.active).find(|shard| !self.shards.contains(&ShardId(*shard))) {
+            return Err(ShardsDisagree(format!("the backup lacks shard {shard}")));
+        }
+        self.cut.check(&self.metadata).map_err(ShardsDisagree)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct ShardsDisagree(String);
 
 fn summary(objects: &[TenantObject]) -> String {
     let bytes: u64 = objects.iter().map(|(_, object)| object.bytes).sum();
@@ -303,25 +363,43 @@ async fn copy_object(admin: &Admin, copies: &BackupObjects, object: &TenantObjec
     }
 }
 
-async fn prune(location: &str, key: &SecretArg, damaged: DamagedArg) -> Result<(), CliError> {
+async fn prune(location: &str, keep: Option<Duration>, key: &SecretArg, damaged: DamagedArg) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
-    let (mut older, mut needed) = (Vec::new(), BTreeMap::new());
+    let keep_from_ms = keep.map_or(u64::MAX, |keep| {
+        runtime::clock::now_ms().saturating_sub(keep.as_millis() as u64)
+    });
+    let inventory = Inventory::read(&store, secret).await?;
+    let (mut older, mut needed, mut newest) = (Vec::new(), BTreeMap::new(), BackupStates::default());
     // Nothing is deleted unless all that remains is intact.
     for (shard, files) in some_files(&store, location).await? {
-        let chain = verified_chain(&store, &files, secret).await?;
-        older.extend_from_slice(&files[..files.len() - chain.len()]);
-        let mut listed = Vec::new();
-        for (_, file) in &chain {
-            listed = listed_objects(shard, file, secret)?;
-            needed.extend(listed.iter().map(|object| (object.1.id, object.clone())));
+        let base = inventory
+            .shards
+            .get(&shard)
+            .and_then(|history| history.oldest_needed(keep_from_ms));
+        let first_kept = base.map_or(0, |base| files.partition_point(|file| file.index < base.index));
+        older.extend_from_slice(&files[..first_kept]);
+        let mut end = files.len();
+        while end > first_kept {
+            for (_, file) in verified_chain(&store, &files[..end], secret).await?.iter().rev() {
+                let listed = if end == files.len() {
+                    let listed = newest.add(shard, file, secret)?;
+                    verify_objects(&store, secret, shard, &listed, damaged).await?;
+                    listed
+                } else {
+                    BackupStates::default().add(shard, file, secret)?
+                };
+                needed.extend(listed.into_iter().map(|object| (object.1.id, object)));
+                end -= 1;
+            }
         }
-        verify_objects(&store, secret, shard, &listed, damaged).await?;
     }
+    newest.check().context(INTERRUPTED_BACKUP)?;
     for file in &older {
         store.delete(file).await?;
     }
     let needed: Vec<TenantObject> = needed.into_values().collect();
-    let deleted = BackupObjects::open(&store, secret)?.retain(&needed).await?;
+    let recent_ms = point_in_time::prune_log(&store, &inventory, keep_from_ms).await?;
+    let deleted = BackupObjects::open(&store, secret)?.retain(&needed, recent_ms).await?;
     print_line(&format!(
         "deleted {} and {}",
         counted(older.len(), "file"),
@@ -360,7 +438,7 @@ async fn verified_chain(
             "{file}: the backup is incomplete; the log entries after {before} are missing"
         );
         ensure!(
-            previous.is_none_or(|previous| previous.cluster == about.cluster),
+            previous.is_none_or(|previous| previous.timeline == about.timeline),
             "{file} and the previous backup file belong to different clusters: move this file and all later files out of this location"
         );
         ensure!(
@@ -458,16 +536,16 @@ async fn inspect(
     Ok((is_encrypted, decrypted.map(|_| None)))
 }
 
-/// Checks that a new backup encrypted with `secret` is compatible with the existing backup `files`. Returns the IDs of
-/// the clusters that wrote each shard's newest file, where known.
+/// Checks that a new backup encrypted with `secret` is compatible with the existing backup `files`. Returns the
+/// timelines of the archived log and of each shard's newest file, where known.
 async fn check_location(
     store: &Store,
     files: &BTreeMap<ShardId, Vec<BackupFile>>,
     secret: Option<&str>,
     full: bool,
-) -> anyhow::Result<BTreeSet<String>> {
+) -> anyhow::Result<BTreeSet<Timeline>> {
     let is_other_format = |error: &io::Error| error.kind() == io::ErrorKind::Unsupported;
-    let mut clusters = BTreeSet::new();
+    let mut timelines = ::backup::log::timelines(&*store.root()?).await?;
     for newest in files.values().filter_map(|files| files.last()) {
         let (is_encrypted, content) = inspect(store, newest, secret).await?;
         match content {
@@ -476,7 +554,7 @@ async fn check_location(
                     full || is_encrypted == secret.is_some(),
                     "{newest} is not encrypted: unset KAIWA_BACKUP_KEY, or start an encrypted backup with --full"
                 );
-                clusters.extend(about.map(|about| about.cluster.to_string()));
+                timelines.extend(about.map(|about| about.timeline));
             }
             // No build could restore a mix of two formats.
             Err(error) if error.downcast_ref::<io::Error>().is_some_and(is_other_format) => {
@@ -493,13 +571,20 @@ async fn check_location(
             }
         }
     }
-    Ok(clusters)
+    Ok(timelines)
 }
 
 /// Creates a backup, and adds the outcome to the cluster's backup history.
 async fn create_and_record(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
     let (started, encrypted) = (Instant::now(), key.get()?.is_some());
-    let result = create(location, full, key, admins).await;
+    let mut result = create(location, full, key, admins).await;
+    for _ in 1..CREATE_ATTEMPTS {
+        match &result {
+            Err(CliError::Failed(error)) if error.is::<ShardsDisagree>() => warn(&format!("{error}; starting again")),
+            _ => break,
+        }
+        result = create(location, full, key, admins).await;
+    }
     let run = serde_json::json!(BackupRun {
         location: location.to_owned(),
         encrypted,
@@ -523,16 +608,20 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         );
     }
     let files = store.files().await?;
-    let owners = check_location(&store, &files, secret, full).await?;
+    let mut owners = check_location(&store, &files, secret, full).await?;
     let (holders, cluster) = holders(admins).await?;
-    if let Some(owner) = owners.iter().find(|owner| **owner != cluster) {
+    if let Some(owner) = owners
+        .iter()
+        .map(|owner| owner.cluster)
+        .find(|owner| owner.to_string() != cluster)
+    {
         return Err(CliError::Failed(anyhow!(
             "{location} holds a backup of another cluster ({owner}; this is {cluster}): back up to an empty location. \
              A restored cluster is a new cluster"
         )));
     }
-    // If no existing file is readable, only the indexes can reveal another cluster, so all are compared before any file is added.
-    let is_owner_unknown = owners.is_empty() && !files.is_empty();
+    // No file is added until all shards are known to fit the location and each other.
+    let mut states = BackupStates::default();
     let mut pending: Vec<(PendingFile, BackupFile, u64)> = Vec::new();
     let mut lost_objects = 0;
     for (shard, admin) in holders {
@@ -561,9 +650,15 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         // Read the file back to verify it the way a restore would.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
         let about = check(again, secret).with_context(|| format!("shard {shard}"))?;
-        if about.cluster.to_string() != cluster {
+        if about.timeline.cluster.to_string() != cluster {
             return Err(CliError::Failed(anyhow!(
                 "the node returned a backup of another cluster"
+            )));
+        }
+        owners.insert(about.timeline);
+        if owners.len() > 1 {
+            return Err(CliError::Failed(anyhow!(
+                "{location} holds a backup from the other side of a site promotion: back up to an empty location"
             )));
         }
         let file = BackupFile {
@@ -573,9 +668,6 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         };
         // It would sort before the existing files, so a restore would never use it.
         if let Some(newest) = newest.filter(|newest| newest.index > file.index) {
-            for draft in pending.iter().map(|(draft, ..)| draft).chain([&draft]) {
-                fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
-            }
             return Err(CliError::Failed(anyhow!(
                 "backup file {newest} is ahead of this cluster, which is at log entry {}: back up to an empty location",
                 file.index
@@ -583,18 +675,15 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         }
         // The objects come first, so that no backup file exists without them.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
-        lost_objects += copy_objects(&store, secret, (shard, admin), listed_objects(shard, &again, secret)?).await?;
+        lost_objects += copy_objects(&store, secret, (shard, admin), states.add(shard, &again, secret)?).await?;
         // The shard has not changed, so the existing file already covers it.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
-            fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
             print_line(&format!("shard {shard}: no changes since entry {after}"));
             continue;
         }
         pending.push((draft, file, after));
-        if !is_owner_unknown {
-            commit_all(&store, std::mem::take(&mut pending)).await?;
-        }
     }
+    states.check().map_err(anyhow::Error::from)?;
     commit_all(&store, pending).await?;
     if lost_objects > 0 {
         return Err(CliError::Failed(anyhow!(
@@ -621,31 +710,67 @@ async fn commit_all(store: &Store, pending: Vec<(PendingFile, BackupFile, u64)>)
 }
 
 pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
+    block_on(restore_node(args))?
+}
+
+async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     let nodes = args.nodes.iter().map(|node| node_at(node));
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
-    let secret = args.key.get()?;
-    let tenant = match &args.tenant {
-        Some(tenant) => Some(block_on(find_tenant(&args.location, secret, tenant))??),
-        None => None,
+    let (store, secret) = (Store::at(&args.location)?, args.key.get()?);
+    let (mut replays, mut point) = (BTreeMap::new(), None);
+    let (streams, metadata, mut needed) = if let Some(target_ms) = args.time {
+        let point = point.insert(PointInTime::plan(&store, secret, target_ms).await?);
+        let metadata = point.metadata(&store, secret).await?;
+        let mut files = BTreeMap::new();
+        for (&shard, plan) in &point.plans {
+            files.insert(shard, plan.backups.clone());
+            replays.insert(shard, point.replayer.shard(shard, plan.files.clone()));
+        }
+        (streams(&store, files, secret).await?.0, metadata, Vec::new())
+    } else {
+        let (streams, states, needed) = streams(&store, some_files(&store, &args.location).await?, secret).await?;
+        if streams.contains_key(&METADATA_SHARD) {
+            states.check().context(INTERRUPTED_BACKUP)?;
+        }
+        if !::backup::log::timelines(&*store.root()?).await?.is_empty() {
+            warn("restoring the latest backup without the archived log; to include later writes, pass --time");
+        }
+        (streams, states.metadata, needed)
     };
+    let tenant = args
+        .tenant
+        .as_deref()
+        .map(|name| find_tenant(&metadata, name))
+        .transpose()?;
     let part: Arc<dyn Part> = match tenant {
         Some(tenant) => Arc::new(TenantFilter(tenant)),
         None => Arc::new(AllTenants),
     };
-    let (streams, mut needed) = block_on(streams(&args.location, secret))??;
-    needed.retain(|(owner, _)| tenant.is_none_or(|tenant| *owner == tenant));
-    let made = restore_with(&config.to_cluster_config(), &nodes, streams, Some(part), |cluster| {
-        let restored = block_on(restore_objects(
-            &args.location,
-            secret,
-            (&config, cluster),
-            &needed,
-            args.damaged,
-        ));
-        let restored = restored.map_err(|error| io::Error::other(error.to_string()))?;
+    let complete = |cluster| {
+        let restored = tokio::runtime::Handle::current().block_on(async {
+            if let Some(point) = &point {
+                needed = point.replayer.finish()?;
+                point
+                    .restore_attachments((&store, secret), &config, tenant, args.damaged.skip_damaged)
+                    .await?;
+            }
+            needed.retain(|(owner, _)| tenant.is_none_or(|tenant| *owner == tenant));
+            restore_objects(&args.location, secret, (&config, cluster), &needed, args.damaged).await
+        });
         restored.map_err(|error| io::Error::other(format!("{error:#}")))
-    });
+    };
+    let restore = || {
+        restore_with(
+            &config.to_cluster_config(),
+            &nodes,
+            streams,
+            replays,
+            Some(part),
+            complete,
+        )
+    };
+    let made = tokio::task::block_in_place(restore);
     let dir = config.node.data_dir.display();
     let cluster = made.map_err(|error| match error {
         RestoreError::Open(StartError::Storage(cause)) if cause.kind() == io::ErrorKind::ResourceBusy => {
@@ -698,19 +823,7 @@ async fn restore_object(
 }
 
 /// Looks up a tenant by name or ID in the backup's cluster metadata.
-async fn find_tenant(location: &str, secret: Option<&str>, wanted: &str) -> Result<TenantId, CliError> {
-    let store = Store::at(location)?;
-    let files = some_files(&store, location).await?;
-    let newest = files.get(&METADATA_SHARD).and_then(|files| files.last());
-    let newest =
-        newest.with_context(|| format!("{location}: the backup does not contain the metadata shard (shard 0)"))?;
-    let state = state_of(
-        open(store.open(newest).await?, secret)?,
-        FORMAT,
-        runtime::next_format::supported_versions(),
-    );
-    let state = state.map_err(anyhow::Error::from)?;
-    let directory = read_state(&mut &state[..]).map_err(anyhow::Error::from)?;
+fn find_tenant(directory: &ClusterMetadata, wanted: &str) -> Result<TenantId, CliError> {
     let is_it = |place: &&TenantRecord| place.name == wanted || place.tenant.to_string() == wanted;
     match directory.tenants.values().filter(is_it).collect::<Vec<_>>()[..] {
         [only] => Ok(only.tenant),
@@ -728,14 +841,17 @@ async fn find_tenant(location: &str, secret: Option<&str>, wanted: &str) -> Resu
 }
 
 /// Opens each shard's backup files, starting at its last full backup. All files are verified first, so that a damaged
-/// file fails before anything is written. Also returns the archive objects that the newest files need.
-async fn streams(location: &str, secret: Option<&str>) -> Result<(Streams, Vec<TenantObject>), CliError> {
-    let store = Store::at(location)?;
-    let (mut streams, mut needed) = (Streams::new(), Vec::new());
-    for (shard, files) in some_files(&store, location).await? {
-        let chain = verified_chain(&store, &files, secret).await?;
+/// file fails before anything is written. Also returns the newest files' states and the archive objects they need.
+async fn streams(
+    store: &Store,
+    files: BTreeMap<ShardId, Vec<BackupFile>>,
+    secret: Option<&str>,
+) -> Result<(Streams, BackupStates, Vec<TenantObject>), CliError> {
+    let (mut streams, mut states, mut needed) = (Streams::new(), BackupStates::default(), Vec::new());
+    for (shard, files) in files {
+        let chain = verified_chain(store, &files, secret).await?;
         if let Some((_, newest)) = chain.last() {
-            needed.extend(listed_objects(shard, newest, secret)?);
+            needed.extend(states.add(shard, newest, secret)?);
         }
         let progress = Progress::new(format!("shard {shard}: restoring"), 0);
         let opened = streams.entry(shard).or_default();
@@ -743,5 +859,5 @@ async fn streams(location: &str, secret: Option<&str>) -> Result<(Streams, Vec<T
             opened.push(Box::new(progress.track(open(file, secret)?)));
         }
     }
-    Ok((streams, needed))
+    Ok((streams, states, needed))
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::admin::{Admin, AdminArgs};
 use super::catch_up::call_with_progress;
-use super::{CliError, balance, block_on, drain, print_line, status};
+use super::{CliError, balance, block_on, drain, print_line, sharding, status};
 use runtime::config::NodeConfig;
 
 #[derive(Debug, Subcommand)]
@@ -20,10 +20,23 @@ pub(super) enum ClusterCommand {
     Init(InitArgs),
     /// Show the nodes and each replica's role, leader, term, log indexes, replication lag and state digest
     Status(status::StatusArgs),
-    /// Show the load of nodes and shards, and explain the leader balancer's plan.
+    /// Show the load of nodes, shards and tenants, and explain the balancer's plan.
     ///
     /// Without options, this is a dry run that changes nothing.
     Balance(balance::BalanceArgs),
+    /// Show the number of tenant shards, or add shards and wait until they accept tenants
+    Shards {
+        /// New total number of tenant shards. Shards cannot be removed
+        #[arg(value_name = "N")]
+        count: Option<u32>,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// List each tenant's running or latest move between shards
+    Moves {
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
     /// Set the number of replicas per shard. The cluster then rebalances automatically
     Replicas {
         /// Number of replicas (at least 3), or `all` for a replica on every node
@@ -119,7 +132,7 @@ pub(super) struct InitArgs {
     /// ID and cluster address of a node, such as `1=10.0.0.1:7000` or `1=kaiwa-1.example:7000`. Repeat for each node
     #[arg(long = "node", value_name = "ID=HOST:PORT", required = true)]
     nodes: Vec<String>,
-    /// Number of shards for tenant data, which cannot be changed later. Defaults to the `cluster.shard_count` setting
+    /// Number of shards for tenant data. More can be added later. Defaults to the `cluster.shard_count` setting
     /// of the node that receives the request
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     shards: Option<u32>,
@@ -174,6 +187,8 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Init(args) => init(&args).await,
         ClusterCommand::Balance(args) => balance::run(&args).await,
+        ClusterCommand::Shards { count, admin } => sharding::shards(&admin, count).await,
+        ClusterCommand::Moves { admin } => sharding::list_moves(&admin).await,
         ClusterCommand::RotateKey { admin } => rotate_key(&admin).await,
         ClusterCommand::AddNode { id, address, admin } => {
             let body = json!({ "id": id, "address": reached_at(&address)?.to_string() });

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
-use super::{CliError, block_on, counted, print_json, print_line, read_file, tenant_lifecycle};
+use super::{CliError, block_on, counted, print_json, print_line, read_file, sharding, tenant_lifecycle};
 use policy::diff::Change;
 use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::resources::{KINDS, Kind};
@@ -68,6 +68,29 @@ pub(super) enum TenantCommand {
         /// Quota to change, such as `agents=50`, or `agents=default` for the cluster's default. Repeat for each quota
         #[arg(long, value_name = "NAME=VALUE")]
         set: Vec<String>,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Move a tenant to another shard while it keeps working, and show the progress.
+    ///
+    /// The command fails if the move is rolled back. Interrupting it does not cancel the move.
+    Move {
+        /// Tenant name or ID (`ten_…`)
+        #[arg(value_name = "TENANT")]
+        tenant: String,
+        #[command(flatten)]
+        options: sharding::MoveArgs,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Pin a tenant to its shard, isolate it on a shard of its own, or leave its placement to the balancer
+    Placement {
+        /// Tenant name or ID (`ten_…`)
+        #[arg(value_name = "TENANT")]
+        tenant: String,
+        /// How the balancer treats the tenant
+        #[arg(value_name = "MODE", value_parser = ["auto", "pinned", "isolated"])]
+        mode: String,
         #[command(flatten)]
         admin: AdminArgs,
     },
@@ -139,6 +162,14 @@ pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
         TenantCommand::Quotas { tenant, set, admin } => block_on(async {
             let (admin, tenant) = connect(&admin, &tenant).await?;
             tenant_lifecycle::quotas(&admin, &tenant, &set).await
+        })?,
+        TenantCommand::Move { tenant, options, admin } => block_on(async {
+            let (admin, tenant) = connect(&admin, &tenant).await?;
+            sharding::move_tenant(&admin, &tenant, &options).await
+        })?,
+        TenantCommand::Placement { tenant, mode, admin } => block_on(async {
+            let (admin, tenant) = connect(&admin, &tenant).await?;
+            sharding::set_mode(&admin, &tenant, &mode).await
         })?,
         TenantCommand::Dump { tenant, output, admin } => block_on(async {
             let (admin, tenant) = connect(&admin, &tenant).await?;

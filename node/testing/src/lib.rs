@@ -53,7 +53,7 @@ use engine::access_log::AccessLogDedup;
 use engine::engine::encoded;
 use engine::executor::CommandExecutor;
 use engine::index::Indexer;
-use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantRecord};
+use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataReply, TenantMove, TenantRecord};
 use engine::query::{
     self, AnyOutput, AnyQuery, LocalReader, Query, QueueAvailability, RoutingExplanation, SpareCapacity, WaitStatus,
 };
@@ -63,6 +63,7 @@ use engine::service::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use engine::service::backend::{Authenticator, Backend, BackupStream};
 use engine::store::state_machine::{self, SharedState};
 use engine::store::tables::Encryptor;
+use engine::traffic::TrafficSurvey;
 use parking_lot::Mutex;
 use protocol::token::{Grant, KeyAlgorithm, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::command::{Command, Envelope, Explanation, IdempotencyKey, VERSION, WaitEstimate};
@@ -547,6 +548,26 @@ impl Backend for InMemoryBackend {
         Err(MembershipError::UnknownNode(node))
     }
 
+    async fn survey_traffic(&self) -> TrafficSurvey {
+        TrafficSurvey::new()
+    }
+
+    fn active_shards(&self) -> u32 {
+        1
+    }
+
+    async fn add_shards(&self, _: u32) -> Result<(), EngineError> {
+        Err(EngineError::NoLeader)
+    }
+
+    async fn start_move(&self, _: TenantId, _: ShardId) -> Result<TenantMove, EngineError> {
+        Err(EngineError::NoLeader)
+    }
+
+    async fn cancel_move(&self, _: TenantId) -> Result<TenantMove, EngineError> {
+        Err(EngineError::NoLeader)
+    }
+
     async fn survey_load(&self) -> LoadSurvey {
         LoadSurvey::default()
     }
@@ -684,7 +705,12 @@ impl TestNode {
                     true => Vec::new(),
                     false => vec!["shard 1: no leader".to_owned()],
                 };
-                Box::pin(async move { Readiness { reasons } })
+                Box::pin(async move {
+                    Readiness {
+                        reasons,
+                        is_standby: false,
+                    }
+                })
             }),
             metrics: Arc::new(|| "kaiwa_ready 1\n".to_owned()),
             reload: Arc::new(|dry_run| match dry_run {

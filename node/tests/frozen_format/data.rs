@@ -57,6 +57,10 @@ fn add_frames(all: &mut Description) {
     all.visit::<engine::archive::status::NodeArchiveStatus>();
     all.visit::<gateway::websocket::fallback::PipeOperation>();
     all.visit::<gateway::websocket::fallback::Outcome>();
+    all.visit::<engine::store::journal::Record>();
+    all.visit::<engine::store::move_steps::MoveCommand>();
+    all.visit::<routing::state::MoveRefusal>();
+    all.visit::<routing::state::ShardMove>();
     all.visit::<rpc::ListenCall>();
     all.visit::<rpc::ListenReply>();
     all.visit::<rpc::PushHead>();

@@ -337,3 +337,22 @@ test("returns to WebSockets only when one delivers a frame", async () => {
   welcome();
   expect(connection.transport).toBe("websocket");
 });
+
+test("a new timeline replaces the entries whose sequence numbers were reused", async () => {
+  const connection = await start();
+  const texts = [];
+  for (const [timeline, text] of [
+    [0, "lost"],
+    [0, "duplicate"],
+    [1, "new"],
+  ]) {
+    newest().onopen?.();
+    newest().push({ type: "welcome", at_ms: Date.now(), nodes: [], timeline });
+    newest().push(entry(1, { kind: "note", body: { text } }));
+    texts.push(connection.transcripts.get("c").entries[0]?.content);
+    newest().onclose?.();
+    await pass(100);
+  }
+  expect(texts).toMatchObject(["lost", "lost", "new"].map((text) => ({ body: { text } })));
+  expect(welcome().sent("hello")).toMatchObject([{ resume: { timeline: 1 } }]);
+});

@@ -47,11 +47,13 @@ export class Connection {
   readonly #requests = new Map<number, OpenRequest>();
   readonly #lifetime = new AbortController();
   readonly #storedAgentSeq: Stored<number>;
+  readonly #storedTimeline: Stored<number>;
   readonly #holds = new Set<Hold>(["starting"]);
   #closeError: ApiError | undefined;
   #isDetached = false;
   #nextRequestId = FIRST_REQUEST_ID;
   #agentSeq: number | undefined;
+  #timeline: number | undefined;
   #snapshotParts: Conversation[] = [];
 
   constructor(options: ConnectionOptions) {
@@ -59,10 +61,12 @@ export class Connection {
     const { storageKey, storage } = options;
     this.#storedAgentSeq = stored(`${storageKey}:agent-seq`, storage);
     this.#agentSeq = this.#storedAgentSeq.read();
+    this.#storedTimeline = stored(`${storageKey}:timeline`, storage);
+    this.#timeline = this.#storedTimeline.read();
     this.outbox = new Outbox(stored(`${storageKey}:outbox`, storage), (frame) => this.#socket.send(frame));
     this.#socket = new ClusterSocket(options, stored(`${storageKey}:fallback`, storage), () => ({
       instance: this.outbox.instance,
-      resume: { conversations: this.transcripts.cursors(), agent_seq: this.#agentSeq },
+      resume: { conversations: this.transcripts.cursors(), agent_seq: this.#agentSeq, timeline: this.#timeline },
     }));
     this.#socket.frames.subscribe((frame) => this.#receive(frame.type === "entry" ? checkEntry(frame) : frame));
     this.throttled = this.#socket.throttled;
@@ -161,6 +165,7 @@ export class Connection {
     if (frame.type === "snapshot") frame.conversations.unshift(...this.#snapshotParts.splice(0));
     if (frame.type === "welcome") {
       this.#snapshotParts = [];
+      this.#enterTimeline(frame.timeline);
       for (const id of this.#requests.keys()) this.#transmit(id);
     }
     if (frame.type === "ack" || frame.type === "error") this.outbox.receive(frame);
@@ -172,8 +177,19 @@ export class Connection {
       if (frame.type !== "snapshot" && frame.agent_seq <= (this.#agentSeq ?? -1)) return;
       this.#agentSeq = frame.agent_seq;
       this.#storedAgentSeq.write(frame.agent_seq);
+      if (frame.type === "snapshot" && this.#timeline !== undefined) this.#storedTimeline.write(this.#timeline);
     }
     if (this.transcripts.receive(frame)) this.frames.emit(frame);
+  }
+
+  /** The promotion of a standby site can lose recent entries, and reuses their sequence numbers. */
+  #enterTimeline(timeline: number | undefined): void {
+    if (this.#timeline !== undefined && this.#timeline !== timeline) {
+      this.#agentSeq = undefined;
+      for (const { frame } of this.#requests.values()) if (frame.type === "follow") frame.cursor = 0;
+      this.transcripts.rewind();
+    }
+    this.#timeline = timeline;
   }
 
   #answer(frame: FrameOf<"ack" | "error" | "targets">): void {

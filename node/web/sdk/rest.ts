@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60_000;
 const RETRY_FOR_MS = 15_000;
 /** The errors that another node may not have. */
 const NODE_ERRORS = ["network", "draining", "stopping", "not_ready", "no_leader"];
-const BUSY_ERRORS = ["outcome_unknown", "overloaded", "rate_limited"];
+const BUSY_ERRORS = ["outcome_unknown", "overloaded", "rate_limited", "tenant_throttled"];
 /** The routes that may set a cookie or depend on the page's origin. They ignore idempotency keys. */
 const CREDENTIAL_ROUTES = /^\/v1\/(login|invitations|password-reset|me\/(passkeys|password|recovery-codes|totp|sso))/;
 /** Other routes that ignore idempotency keys and would have their effect twice. */

@@ -74,6 +74,11 @@ export class Transcripts {
     return Object.fromEntries([...this.#subscriptions].map(([id, { transcript }]) => [id, cursorOf(transcript)]));
   }
 
+  /** Discards all entries, so that they are received again. */
+  rewind(): void {
+    for (const conversation of [...this.#subscriptions.keys()]) this.#update(conversation, EMPTY);
+  }
+
   /** Keeps a conversation up to date until the returned function is called. */
   follow(conversation: string): () => void {
     const subscription = this.#open(conversation);

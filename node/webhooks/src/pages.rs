@@ -86,7 +86,7 @@ impl FeedCache {
             reader: leader.reader.clone(),
             metadata: leader.directory.clone(),
             keyring: leader.keyring.clone(),
-            feed: Feed::of(tenant, leader.shards.status().cluster),
+            feed: Feed::of(tenant, leader.shards.status().cluster, leader.shards.promotions()),
             recent: Mutex::default(),
             undelivered: Mutex::default(),
         }
@@ -271,7 +271,7 @@ mod tests {
             reader: rig.node.reader(),
             metadata: SharedMetadata::default(),
             keyring: Keyring::default(),
-            feed: Feed::of(OWN_TENANT, None::<String>),
+            feed: Feed::of(OWN_TENANT, None::<String>, Vec::new()),
             recent: Mutex::default(),
             undelivered: Mutex::default(),
         };

@@ -231,7 +231,7 @@ fn unknown(name: &str) -> Problem {
 
 /// Returns the event number in a feed cursor, or `bad_cursor` if the cursor does not belong to this feed.
 fn parse_cursor(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
-    let number = feed.number(cursor).ok().flatten();
+    let number = feed.position(cursor).ok().flatten().map(|(_, number)| number);
     number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` must be an event ID from this cluster's feed"))
 }
 
@@ -315,7 +315,7 @@ pub async fn channels(
 ///
 /// Returns an error if the tenant does not exist, the cluster is unavailable, or a resource is deleted during the call.
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
-    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let feed = state.backend.feed(tenant);
     let FeedPage { first, last, .. } = state
         .query(
             tenant,
@@ -384,7 +384,7 @@ pub async fn deliveries(
     let limit = page_limit(params.limit, PAGE_MAX)?;
     let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);
-    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let feed = state.backend.feed(tenant);
     let after = params.after.map_or(Ok(0), |cursor| parse_cursor(&feed, &cursor))?;
     // Events from before the webhook was created were never sent to it.
     let after = after.max(found.checkpoint.begins_after);
@@ -484,7 +484,7 @@ pub async fn redeliver<T: Resource>(
     key: RequestKey,
     RedeliveryRequest { after }: RedeliveryRequest,
 ) -> Reply<ReceiptBody> {
-    let feed = Feed::of(tenant, state.backend.status().cluster);
+    let feed = state.backend.feed(tenant);
     let after = after.map(|cursor| parse_cursor(&feed, &cursor)).transpose()?;
     let identity = admin.within(tenant);
     for attempt in 0.. {

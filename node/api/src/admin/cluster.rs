@@ -12,7 +12,7 @@ use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::metadata::MetadataCommand;
+use engine::metadata::{MetadataCommand, SHARDS_MAX};
 use engine::{AppState, Reply};
 use policy::time_zones::current;
 use protocol::status::{CatchUpBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
@@ -26,8 +26,6 @@ use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 
-/// The maximum number of tenant shards in a cluster.
-const SHARDS_MAX: u32 = 1_024;
 /// The lowest replication factor that can be set.
 const REPLICAS_MIN: u16 = 3;
 

@@ -101,29 +101,31 @@ impl FeedReader {
         let mut reader = Self {
             types: types.filter(|word| !word.is_empty()).map(str::to_owned).collect(),
             limit: page_limit(params.limit, PAGE_MAX)?,
-            feed: Feed::of(tenant, state.backend.status().cluster),
+            feed: state.backend.feed(tenant),
             after: 0,
             state,
             access,
         };
         let FeedPage { first, last, .. } = reader.read(u64::MAX).await?;
+        // The read may have waited for a promotion.
+        reader.feed.promotions = reader.state.backend.promotions();
         reader.after = match after {
             None => first - 1,
             Some("latest") => last,
             Some(cursor) => {
-                let number = reader.feed.number(cursor);
-                let number = number.map_err(|_| {
+                let position = reader.feed.position(cursor).map_err(|_| {
                     Problem::bad_request(
                         "bad_cursor",
                         "`after` must be a page's `next` cursor, an event ID or `latest`",
                     )
                 })?;
-                let Some(number) = number else {
+                let Some((timeline, number)) = position else {
                     return Err(reader.gone(
                         first,
                         "the event feed cursor is invalid because the cluster was restored from a backup",
                     ));
                 };
+                reader.check_survived(timeline, number).await?;
                 if number > last {
                     return Err(Problem::bad_request(
                         "bad_cursor",
@@ -140,6 +142,33 @@ impl FeedReader {
             }
         };
         Ok(reader)
+    }
+
+    /// Fails if event `number` of `timeline` was lost in the promotion that ended this timeline.
+    async fn check_survived(&self, timeline: usize, number: u64) -> Result<(), Problem> {
+        let Some(&promoted_ms) = self.feed.promotions.get(timeline) else {
+            return Ok(());
+        };
+        let FeedPage { first, last, .. } = self.read(u64::MAX).await?;
+        // A binary search for the last event before the promotion. Event times never decrease.
+        let (mut survived, mut limit) = (first - 1, last.min(number));
+        while survived < limit {
+            let after = survived + (limit - survived) / 2;
+            let page = self
+                .state
+                .query(self.feed.tenant, query::Feed { after, limit: 1 })
+                .await?;
+            match page.items.first().is_some_and(|item| item.at_ms < promoted_ms) {
+                true => survived = after + 1,
+                false => limit = after,
+            }
+        }
+        if number <= survived {
+            return Ok(());
+        }
+        let lost = number - survived;
+        let why = format!("the last {lost} events up to the cursor were lost when the standby site was promoted");
+        Err(self.gone(survived + 1, &why))
     }
 
     fn gone(&self, first: u64, why: &str) -> Problem {
@@ -170,6 +199,9 @@ impl FeedReader {
         loop {
             let page = self.read(self.after).await?;
             self.access.check().await?;
+            let timeline = self.feed.promotions.len();
+            self.feed.promotions = self.state.backend.promotions();
+            self.check_survived(timeline, self.after).await?;
             if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
                 return Err(self.gone(
                     first.number,
@@ -207,7 +239,8 @@ impl FeedReader {
 /// server-sent events, or upgrade to a WebSocket to receive one text message per event.
 ///
 /// # Errors
-/// Returns `cursor_expired` if the cursor is older than the retained events or predates a restore from backup. The
+/// Returns `cursor_expired` if the cursor is older than the retained events, predates a restore from backup, or names
+/// an event that was lost when a standby site was promoted. The
 /// error's `detail` contains the cursor from which to resume. Returns `bad_cursor` if the cursor is malformed or beyond
 /// the end of the feed, and `bad_parameter` if `limit` or `wait_s` is out of range.
 #[utoipa::path(

@@ -124,7 +124,11 @@ fn busy_shards_are_separated_once_their_cooldown_ends() {
     assert!(moves(&survey, &metadata).is_empty());
     edit(&mut survey, 2, |report| report.rebalanced_ms_ago = Some(COOLDOWN_MS));
     assert_eq!(moves(&survey, &metadata), [(1, 3), (4, 2)]);
-    survey.unreachable.insert(NodeId(4));
+    survey.nodes.remove(&NodeId(3));
+    survey.unreachable.insert(NodeId(3));
+    assert_eq!(moves(&survey, &metadata), [(1, 2)]);
+    survey.nodes.remove(&NodeId(1));
+    assert!(plan(&survey, &metadata).blocked_by.is_some());
     assert!(moves(&survey, &metadata).is_empty());
 }
 

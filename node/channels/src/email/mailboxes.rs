@@ -52,6 +52,8 @@ impl MailboxCache {
         }
         // Email to a new mailbox must not bounce. A load that is already in flight may have started before the mailbox
         // was saved, so this one is not shared.
+        // A node that is fenced or catching up may not even know the tenant.
+        state.backend.refresh_metadata().await?;
         let mailboxes = Self::load(state).await?;
         self.0.insert((), Arc::clone(&mailboxes)).await;
         Ok(mailboxes.get(address).cloned())

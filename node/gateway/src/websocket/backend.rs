@@ -117,6 +117,14 @@ pub trait GatewayBackend: CommandExecutor {
     fn inbox_watchers(&self) -> InboxWatchers;
     /// Returns whether this node is draining and therefore rejects new connections.
     fn draining(&self) -> bool;
+    /// Returns whether this node's site may serve clients. Otherwise the node rejects new connections.
+    fn is_site_serving(&self) -> bool {
+        true
+    }
+    /// Returns the number of times that a standby site was promoted.
+    fn timeline(&self) -> u64 {
+        0
+    }
     /// Sets the handler that answers [`Self::call_peer`] on this node.
     fn serve_peers(&self, _handler: GatewayHandler) {}
     /// Sends a request to the gateway of another node. Returns `None` if no reply arrives within the timeout.

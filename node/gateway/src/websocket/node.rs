@@ -245,6 +245,14 @@ impl GatewayBackend for NodeBackend {
         self.engine.draining()
     }
 
+    fn is_site_serving(&self) -> bool {
+        self.engine.shards().is_serving()
+    }
+
+    fn timeline(&self) -> u64 {
+        engine::sites::timeline(self.engine.shards())
+    }
+
     fn serve_peers(&self, handler: GatewayHandler) {
         self.engine.set_gateway_handler(handler);
     }

@@ -90,6 +90,8 @@ type Transport = Either<WebSocket, PipeSocket>;
 struct Socket {
     /// The transport label in connection metrics.
     transport: &'static str,
+    /// The timeline that the client's cursors belong to. See [`Welcome::timeline`].
+    timeline: u64,
     gateway: Arc<Gateway>,
     client: Client,
     /// Counts the connection toward the budgets of anonymous visitors.
@@ -132,6 +134,7 @@ pub(super) async fn serve(
     let now = Instant::now();
     let mut socket = Socket {
         transport,
+        timeline: gateway.backend.timeline(),
         out: OutboundQueue::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
         gateway,
         client,
@@ -198,7 +201,7 @@ impl Socket {
             fail(id, problem, &mut socket.out);
             Err(ending)
         };
-        let (id, hello_token, instance, resume) = match ClientEnvelope::parse(&text) {
+        let (id, hello_token, instance, mut resume) = match ClientEnvelope::parse(&text) {
             Ok(ClientEnvelope {
                 id,
                 frame:
@@ -288,6 +291,7 @@ impl Socket {
             let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail);
             return refuse(self, id, problem, CloseReason::graceful("limit", close::TRY_AGAIN));
         }
+        resume.enter_timeline(self.timeline);
         self.out.push(&ServerFrame::Welcome(self.welcome(&caller)));
         Ok(((caller, token), instance, resume))
     }
@@ -308,6 +312,7 @@ impl Socket {
             at_ms: self.gateway.backend.now_ms(),
             expires_at_ms: caller.expires_at_ms,
             ping_ms: (self.page_idle_timeout() / 3).as_millis() as u64,
+            timeline: self.timeline,
         }
     }
 
@@ -420,6 +425,9 @@ impl Socket {
                         continue;
                     }
                     sweep_at = now + Duration::from_secs(1);
+                    if self.gateway.backend.timeline() != self.timeline {
+                        return CloseReason::graceful("site_promoted", close::TRY_AGAIN);
+                    }
                     if now >= block_list_at {
                         block_list_at = now + block_list_interval;
                         connection.check_block_list();

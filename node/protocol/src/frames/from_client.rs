@@ -439,6 +439,19 @@ pub struct Resume {
     /// The sequence number of the last agent notification that the client received, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_seq: Option<u64>,
+    /// The `timeline` of the last `welcome` frame. If it is outdated, the node sends everything from the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u64>,
+}
+
+impl Resume {
+    /// Rewinds the cursors if they belong to another timeline than `current`, which they then adopt.
+    pub fn enter_timeline(&mut self, current: u64) {
+        if self.timeline.replace(current).is_some_and(|known| known != current) {
+            self.conversations.values_mut().for_each(|seq| *seq = 0);
+            self.agent_seq = None;
+        }
+    }
 }
 
 /// The destination of a transfer.

@@ -315,6 +315,10 @@ pub struct Welcome {
     /// `ping` frames.
     #[serde(default)]
     pub ping_ms: u64,
+    /// The number of times that a standby site was promoted after a disaster. Recent entries may be lost then, and
+    /// their sequence numbers are reused. A client that sees this value change must discard its transcripts and cursors.
+    #[serde(default)]
+    pub timeline: u64,
 }
 
 /// The acknowledgment that a command was applied and is durably stored on a quorum of nodes.

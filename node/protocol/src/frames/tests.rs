@@ -20,6 +20,7 @@ fn client_frames_round_trip() {
             resume: Resume {
                 conversations: [(conversation, 7)].into(),
                 agent_seq: Some(3),
+                timeline: Some(1),
             },
         },
         ClientFrame::Start {
@@ -132,4 +133,18 @@ fn missing_ping_ms_defaults_to_zero() {
         panic!("{welcome}");
     };
     assert_eq!(welcome.ping_ms, 0);
+}
+
+#[test]
+fn cursors_are_rewound_only_on_another_timeline() {
+    let conversation = CONVERSATION.parse().unwrap();
+    let mut resume = Resume {
+        conversations: [(conversation, 7)].into(),
+        agent_seq: Some(3),
+        timeline: None,
+    };
+    for (timeline, expected) in [(1, (7, Some(3))), (1, (7, Some(3))), (2, (0, None))] {
+        resume.enter_timeline(timeline);
+        assert_eq!((resume.conversations[&conversation], resume.agent_seq), expected);
+    }
 }

@@ -1,4 +1,4 @@
-//! The `[archive]` and `[analytics]` settings, and the options for reaching a bucket.
+//! The `[archive]`, `[log_archive]` and `[analytics]` settings, and the options for reaching a bucket.
 
 use std::path::{Path, PathBuf};
 
@@ -110,4 +110,22 @@ impl Default for AnalyticsSettings {
             interval_s: 3_600,
         }
     }
+}
+
+/// The minimum length of the passphrase that encrypts backups and the archived log.
+pub const BACKUP_KEY_MIN_BYTES: usize = 32;
+
+/// The `[log_archive]` settings, which control the continuous archiving of the Raft log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogArchiveSettings {
+    /// The backup location: `s3://bucket/prefix` or the absolute path of a directory. `None` disables archiving.
+    pub url: Option<String>,
+    /// The endpoint and credentials of the bucket.
+    pub s3: S3Options,
+    /// The passphrase of the backups, if they are encrypted.
+    pub backup_key: Option<Secret>,
+    /// The time between uploads of a shard's new entries, in seconds.
+    pub interval_s: u64,
+    /// The size in bytes up to which a shard's log keeps entries that are not archived yet.
+    pub hold_bytes: u64,
 }

@@ -42,6 +42,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("cluster", "Replication settings, which must be the same on all nodes."),
     ("node", "This node's identity, storage and network addresses."),
     (
+        "site",
+        "A standby site for disaster recovery. Leave this section empty in a cluster without one.",
+    ),
+    (
         "tls",
         "Mutual TLS for connections between nodes. Create the files with `kaiwa cluster certs`.",
     ),
@@ -78,6 +82,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     (
         "analytics",
         "Continuous export of all tenants' facts as Parquet files. These settings must be the same on all nodes.",
+    ),
+    (
+        "log_archive",
+        "Continuous archiving of the Raft log, for point-in-time restore. These settings must be the same on all nodes.",
     ),
     (
         "egress",
@@ -162,8 +170,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 1_024, |d, v| d.config.cluster.shard_count = v as u32),
         default: "4",
         needed: false,
-        doc: "Number of tenant shards, excluding the metadata shard. It is read only when the cluster is initialized \
-              and cannot be changed later. `kaiwa cluster init --shards` overrides it.",
+        doc: "Number of tenant shards, excluding the metadata shard. It is read only when the cluster is initialized. \
+              `kaiwa cluster init --shards` overrides it, and `kaiwa cluster shards` adds shards later.",
     },
     Setting {
         section: "cluster",
@@ -320,6 +328,39 @@ pub const SETTINGS: &[Setting] = &[
         default: "20",
         needed: false,
         doc: "Maximum seconds that a stopping node spends transferring leadership and redirecting its clients.",
+    },
+    Setting {
+        section: "site",
+        key: "name",
+        kind: Kind::Text(|d, v| d.config.site.name = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Name of this node's site. Only the nodes of the active site vote. Either all nodes have a site, or none.",
+    },
+    Setting {
+        section: "site",
+        key: "witness_id",
+        kind: Kind::Integer(1, i64::MAX as u64, |d, v| d.config.site.witness_id = Some(NodeId(v))),
+        default: "",
+        needed: false,
+        doc: "The `node.id` of the witness, which runs `kaiwa witness` at a third site. It must be the same on all nodes.",
+    },
+    Setting {
+        section: "site",
+        key: "witness_address",
+        kind: Kind::Advertise(|d, v| d.config.site.witness_address = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Address at which this node reaches the witness.",
+    },
+    Setting {
+        section: "site",
+        key: "lease_s",
+        kind: Kind::Integer(1, 300, |d, v| d.config.site.lease_s = v),
+        default: "10",
+        needed: false,
+        doc: "Seconds for which this node keeps serving while it reaches neither the witness nor the other site. A \
+              promotion waits 10% longer. Applies only with a witness, and must be the same on all nodes.",
     },
     Setting {
         section: "tls",
@@ -884,6 +925,72 @@ pub const SETTINGS: &[Setting] = &[
         doc: "Seconds between updates of a tenant's export. Each update rewrites the files of the days that changed.",
     },
     Setting {
+        section: "log_archive",
+        key: "url",
+        kind: Kind::Text(|d, v| d.config.log_archive.url = Some(v)),
+        default: "",
+        needed: false,
+        doc: "The location of the backups: `s3://bucket/prefix`, or the absolute path of a directory that all nodes \
+              share. Without it, the log is not archived.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "endpoint_url",
+        kind: Kind::Url(|d, v| d.config.log_archive.s3.endpoint_url = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Endpoint of the object store. Defaults to Amazon S3 in `region`.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "region",
+        kind: Kind::Text(|d, v| d.config.log_archive.s3.region = v),
+        default: "\"us-east-1\"",
+        needed: false,
+        doc: "Region of the object store. Most self-hosted stores accept any value.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "access_key",
+        kind: Kind::Text(|d, v| d.config.log_archive.s3.access_key = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Access key ID for the object store. It needs permission to list, read and write objects.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "secret_key",
+        kind: Kind::Secret(|d, v| d.config.log_archive.s3.secret_key = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Secret access key that belongs to `access_key`. It is redacted in all output.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "backup_key",
+        kind: Kind::Secret(|d, v| d.config.log_archive.backup_key = Some(v)),
+        default: "",
+        needed: false,
+        doc: "The value of `KAIWA_BACKUP_KEY` that encrypts the backups. Without it, the archived log is not encrypted.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "interval_s",
+        kind: Kind::Integer(1, 300, |d, v| d.config.log_archive.interval_s = v),
+        default: "10",
+        needed: false,
+        doc: "Seconds between uploads of a shard's new entries. The loss of all nodes loses about this much.",
+    },
+    Setting {
+        section: "log_archive",
+        key: "hold_bytes",
+        kind: Kind::Integer(1, 1 << 40, |d, v| d.config.log_archive.hold_bytes = v),
+        default: "2147483648",
+        needed: false,
+        doc: "Size up to which a shard's log grows while the location is unavailable. Beyond it, entries are purged and \
+              the archived log has a gap.",
+    },
+    Setting {
         section: "egress",
         key: "allow",
         kind: Kind::Destinations(|d, v| d.config.egress = v),
@@ -1093,6 +1200,7 @@ pub fn blank() -> NodeConfig {
             admin_listen: nowhere,
             drain_timeout_s: 0,
         },
+        site: Default::default(),
         tls: None,
         auth: AuthSettings {
             admin_keys: Vec::new(),
@@ -1129,6 +1237,7 @@ pub fn blank() -> NodeConfig {
         },
         archive: super::ArchiveSettings::default(),
         analytics: super::AnalyticsSettings::default(),
+        log_archive: super::LogArchiveSettings::default(),
         egress: Allowlist::default(),
         mail: super::MailSettings::default(),
         search: super::search::SearchSettings::default(),

@@ -253,3 +253,11 @@ fn the_reference_document_is_up_to_date() {
         "docs/reference/configuration.md is out of date: run the test with KAIWA_UPDATE=1"
     );
 }
+
+#[test]
+fn a_witness_needs_a_site_an_address_and_its_own_id() {
+    let all = errors_of("[node]\nid = 1\n[site]\nwitness_id = 1\n", &[]).join("\n");
+    for expected in ["`site.name`: missing", "`site.witness_address`: missing", "own ID"] {
+        assert!(all.contains(expected), "missing: {expected}\nin:\n{all}");
+    }
+}

@@ -225,7 +225,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_commands_undecryptable_total",
-        "Commands in the Raft log that were rejected because they could not be decrypted, normally after their tenant was deleted.",
+        "Commands in the Raft log that were rejected because they could not be decrypted with their tenant's key.",
     ),
     counter(
         "kaiwa_conversations_restored_total",
@@ -318,6 +318,22 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "kaiwa_backup_last_run_timestamp_seconds",
         "Unix time at which the latest backup run finished, by outcome: ok, failed. Every node reports it for the whole cluster.",
+    ),
+    gauge(
+        "kaiwa_log_archive_lag_seconds",
+        "Age of the latest time that a shard's archived log covers, as far as this node knows.",
+    ),
+    gauge(
+        "kaiwa_log_archive_last_gap_timestamp_seconds",
+        "Unix time at which archiving of a shard's log last resumed after a gap, or 0. Later times need a later backup.",
+    ),
+    counter(
+        "kaiwa_log_archive_uploaded_bytes_total",
+        "Size of the log files that this node has written to the backup location.",
+    ),
+    counter(
+        "kaiwa_log_archive_unpreserved_objects_total",
+        "Attachments and archive objects that were deleted while they could not be copied to the backup location.",
     ),
     gauge(
         "kaiwa_analytics_export_lag_seconds",
@@ -555,6 +571,18 @@ pub const METRICS: &[Metric] = &[
         "Always 1. The labels hold the release and source of the time zone database.",
     ),
     gauge("kaiwa_ready", "1 if the node is ready, as reported by /readyz."),
+    counter(
+        "kaiwa_tenant_moves_total",
+        "Tenant moves that this node finished, by outcome: completed, rolled_back.",
+    ),
+    gauge(
+        "kaiwa_tenant_move_pause_seconds",
+        "How long the tenant paused in the last move that this node coordinated.",
+    ),
+    gauge(
+        "kaiwa_tenant_move_age_seconds",
+        "Age of the oldest unfinished tenant move, or 0 if there is none.",
+    ),
     gauge(
         "kaiwa_data_keys",
         "Tenants' data keys, by state: current (wrapped with this node's first encryption key), previous (with another of its keys), unwrapped (stored without encryption), unavailable (this node lacks the key).",
@@ -676,10 +704,63 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_raft_command_rate",
         "Commands per second in the shard, averaged over about 30 seconds. The balancer uses it as the shard's load.",
     ),
-    gauge("kaiwa_balancer_enabled", "1 if the leader balancer is enabled."),
+    gauge(
+        "kaiwa_site_active",
+        "1 if this node's site is the active one. Only nodes with a site report the site metrics.",
+    ),
+    gauge(
+        "kaiwa_site_serving",
+        "1 unless this node is fenced, is being promoted or has lost its lease.",
+    ),
+    gauge(
+        "kaiwa_site_fenced",
+        "1 if a promotion took place without this node, which must rejoin.",
+    ),
+    gauge(
+        "kaiwa_site_epoch",
+        "The epoch of this node's data, which increases with each promotion.",
+    ),
+    gauge(
+        "kaiwa_site_witness_reachable",
+        "1 if the witness responds to this node.",
+    ),
+    gauge(
+        "kaiwa_site_lease_remaining_seconds",
+        "Time left on this node's lease. Reported only with a witness.",
+    ),
+    expiring_gauge(
+        "kaiwa_site_replication_lag_seconds",
+        "Age of the shard's oldest committed entry that no standby replica has confirmed. 0 except on the leader.",
+    ),
+    expiring_gauge(
+        "kaiwa_site_replication_lag_entries",
+        "Committed entries of the shard that no standby replica has confirmed. 0 except on the leader.",
+    ),
+    expiring_gauge(
+        "kaiwa_site_standby_replicas",
+        "The shard's replicas at other sites. 0 except on the leader.",
+    ),
+    gauge(
+        "kaiwa_site_diverged_directories",
+        "Directories on this node that hold data from before a rejoin.",
+    ),
+    gauge("kaiwa_balancer_enabled", "1 if the balancer is enabled."),
     gauge(
         "kaiwa_balancer_planned_transfers",
         "Leadership transfers in the balancer's plan, at most 16. A disabled balancer still plans.",
+    ),
+    expiring_gauge(
+        "kaiwa_balancer_planned_moves",
+        "Tenant moves in the balancer's plan, at most 16. The leader of shard 0 reports it.",
+    ),
+    gauge("kaiwa_shards_pending", "Added shards that do not accept tenants yet."),
+    expiring_gauge(
+        "kaiwa_tenant_throttle_limit",
+        "Commands per second to which a flooding tenant is throttled. The leader of shard 0 reports it.",
+    ),
+    counter(
+        "kaiwa_commands_throttled_total",
+        "Commands of throttled tenants, by outcome: delayed, rejected.",
     ),
     expiring_gauge("kaiwa_raft_voters", "Voting members of the shard."),
     expiring_gauge("kaiwa_raft_learners", "Non-voting members of the shard."),
@@ -907,6 +988,8 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ),
     ("kaiwa_blocked_total", &[("by", "network")]),
     ("kaiwa_quota_rejections_total", &[]),
+    ("kaiwa_commands_throttled_total", &[("outcome", "delayed")]),
+    ("kaiwa_commands_throttled_total", &[("outcome", "rejected")]),
     ("kaiwa_tenants_deleted_total", &[]),
     ("kaiwa_commands_undecryptable_total", &[]),
     ("kaiwa_conversations_restored_total", &[]),

@@ -71,7 +71,12 @@ fn report_everything() {
     time_zones();
     ready(true);
     draining(false);
+    diverged_directories(0);
     balancer(true, 1);
+    balancer_planned_moves(1);
+    shards_pending(0);
+    tenant_throttle_limit("t", 500.0);
+    command_throttled("delayed");
     config_reload("ok");
     request_failed(&EngineError::NoLeader);
     bot_turn("answered");
@@ -99,6 +104,9 @@ fn report_everything() {
     backup_finished(true, 1_900_000_000_000);
     analytics::lag(ms);
     analytics::exported(true);
+    log_archive::progress(1, ms, 0);
+    log_archive::uploaded(1);
+    log_archive::unpreserved(1);
     quality_samples("queued", 1);
     quality_review_changed("submitted");
     retrieval::model_up(true);
@@ -137,6 +145,8 @@ fn report_everything() {
     mailbox_failing("t", "support", "receiving", true);
     mailbox_token_refresh("refreshed");
     data_keys("current", 1);
+    tenant_move_finished("completed", Some(Duration::ZERO));
+    tenant_move_age(Duration::ZERO);
     unseal_failure("corrupt");
     request_failed(&EngineError::RequestQuotaExceeded { retry_after_ms: 1 });
     tenant_deleted();
@@ -156,7 +166,7 @@ fn rendered() -> String {
 }
 
 fn own() -> impl Iterator<Item = &'static table::Metric> {
-    let of_cluster = ["kaiwa_raft_", "kaiwa_storage_", "kaiwa_link_"];
+    let of_cluster = ["kaiwa_raft_", "kaiwa_site_", "kaiwa_storage_", "kaiwa_link_"];
     METRICS
         .iter()
         .filter(move |metric| !of_cluster.iter().any(|prefix| metric.name.starts_with(prefix)))

@@ -32,6 +32,7 @@ use self::principals::{Kind, PERMISSIONS, Principal, ROLES};
 const PUBLIC: &[&str] = &[
     "GET /livez",
     "GET /readyz",
+    "GET /readyz/active",
     "GET /metrics",
     "GET /openapi.json",
     "GET /v1/avatars/{tenant}/{agent}/{digest}",
@@ -130,7 +131,7 @@ fn violation(
     outcome: &Outcome,
 ) -> Option<&'static str> {
     // The test node is in no cluster, which the readiness probe and the operator's routes report.
-    let needs_cluster = operation.path == "/readyz" || operation.requirement() == "operator";
+    let needs_cluster = operation.path.starts_with("/readyz") || operation.requirement() == "operator";
     if outcome.status >= 500 && !(needs_cluster && matches!(outcome.status, 502 | 503)) {
         return Some("caused a server error");
     }

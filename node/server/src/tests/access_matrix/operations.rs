@@ -74,7 +74,7 @@ impl Operation {
 
     pub(super) fn is_served_on(&self, port: Port) -> bool {
         match self.path {
-            "/livez" | "/readyz" | "/openapi.json" => true,
+            "/livez" | "/readyz" | "/readyz/active" | "/openapi.json" => true,
             "/metrics" => port == Port::Admin,
             path if path.starts_with("/v1/admin/") => port == Port::Admin || self.requirement() != "operator",
             _ => port == Port::Public,

@@ -11,25 +11,33 @@ use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ::cluster::state_machine::ShardId;
 use anyhow::{Context, Result, ensure};
+use cluster::backup::BackupInfo;
+use cluster::state_machine::ShardId;
 use futures::TryStreamExt;
 use object_store::path::Path as ObjectPath;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
+use routing::command::FORMAT;
 use runtime::object_store::{S3_SCHEME, S3Options, Timeouts};
 use tempfile::TempDir;
+
+use crate::encryption;
 
 const SUFFIX: &str = "backup";
 /// The part size of a multipart upload. It is increased if the upload would exceed [`PARTS_MAX`] parts.
 const PART_BYTES: u64 = 64 << 20;
 const PARTS_MAX: u64 = 9_000;
+/// The length of a file's start that holds its header. Encrypted content is readable only in whole chunks of 64 KiB.
+const HEADER_CHUNK_BYTES: u64 = 68 << 10;
 
 /// A backup file of one shard. It is displayed as its path relative to the backup location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct BackupFile {
+pub struct BackupFile {
+    /// The shard that was backed up.
     pub shard: ShardId,
     /// The index of the last log entry that the file covers.
     pub index: u64,
+    /// The file's size.
     pub bytes: u64,
 }
 
@@ -53,19 +61,33 @@ impl std::fmt::Display for BackupFile {
 }
 
 /// A temporary file that becomes part of the backup when it is passed to [`Store::commit`].
-pub(super) struct PendingFile {
+pub struct PendingFile {
+    /// Where to write the content.
     pub path: PathBuf,
     _gone_with_it: Option<TempDir>,
 }
 
-pub(super) enum Store {
+impl Drop for PendingFile {
+    fn drop(&mut self) {
+        // The file is already gone if it was committed to a directory.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// A backup location.
+pub enum Store {
+    /// A local directory.
     Directory(PathBuf),
+    /// An object store.
     Bucket(Arc<dyn ObjectStore>),
 }
 
 impl Store {
     /// Returns the store for a backup location, which is either `s3://bucket/prefix` or a directory path.
-    pub(super) fn at(place: &str) -> Result<Self> {
+    ///
+    /// # Errors
+    /// Fails if a bucket's URL is invalid or its credentials are missing.
+    pub fn at(place: &str) -> Result<Self> {
         if place.starts_with(S3_SCHEME) {
             return bucket_at(place).map(Self::Bucket);
         }
@@ -73,20 +95,30 @@ impl Store {
     }
 
     /// Opens the whole location as an object store. Creates its directory if it is missing.
-    pub(super) fn root(&self) -> Result<Arc<dyn ObjectStore>> {
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be created.
+    pub fn root(&self) -> Result<Arc<dyn ObjectStore>> {
         match self {
             Self::Directory(dir) => runtime::object_store::open_directory(dir),
             Self::Bucket(bucket) => Ok(Arc::clone(bucket)),
         }
     }
 
-    pub(super) async fn delete(&self, file: &BackupFile) -> Result<()> {
+    /// Deletes a backup file.
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable.
+    pub async fn delete(&self, file: &BackupFile) -> Result<()> {
         let deleted = self.root()?.delete(&ObjectPath::from(file.to_string())).await;
         deleted.with_context(|| file.to_string())
     }
 
     /// Lists the backup files of each shard, oldest first.
-    pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable.
+    pub async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
         let mut files = match self {
             Self::Directory(dir) => files_in(dir)?,
             Self::Bucket(bucket) => files_in_bucket(bucket).await?,
@@ -100,7 +132,10 @@ impl Store {
     }
 
     /// Returns a temporary path for writing the next backup file of `shard`.
-    pub(super) fn draft(&self, shard: ShardId) -> Result<PendingFile> {
+    ///
+    /// # Errors
+    /// Fails if its directory cannot be created.
+    pub fn draft(&self, shard: ShardId) -> Result<PendingFile> {
         let (dir, temporary) = match self {
             Self::Directory(dir) => (dir.join(format!("shard-{shard}")), None),
             Self::Bucket(_) => {
@@ -115,7 +150,11 @@ impl Store {
         })
     }
 
-    pub(super) async fn commit(&self, draft: PendingFile, file: &BackupFile) -> Result<()> {
+    /// Stores `draft` atomically as `file`.
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable.
+    pub async fn commit(&self, draft: PendingFile, file: &BackupFile) -> Result<()> {
         match self {
             Self::Directory(dir) => {
                 let path = dir.join(file.to_string());
@@ -128,7 +167,10 @@ impl Store {
     }
 
     /// Returns the first `bytes` bytes of `file`, which must be at least that long, without downloading the rest.
-    pub(super) async fn read_start(&self, file: &BackupFile, bytes: u64) -> Result<Vec<u8>> {
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub async fn read_start(&self, file: &BackupFile, bytes: u64) -> Result<Vec<u8>> {
         let mut start = Vec::new();
         match self {
             Self::Directory(_) => {
@@ -142,8 +184,18 @@ impl Store {
         Ok(start)
     }
 
+    /// Reads the header of `file` without downloading the rest.
+    pub(crate) async fn header(&self, file: &BackupFile, secret: Option<&str>) -> Result<BackupInfo> {
+        let start = self.read_start(file, file.bytes.min(HEADER_CHUNK_BYTES)).await?;
+        let content = encryption::decrypt(std::io::Cursor::new(start), secret).with_context(|| file.to_string())?;
+        cluster::backup::header(content, FORMAT).with_context(|| file.to_string())
+    }
+
     /// Opens a backup file for reading. A file in a bucket is first downloaded to a temporary file.
-    pub(super) async fn open(&self, file: &BackupFile) -> Result<File> {
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub async fn open(&self, file: &BackupFile) -> Result<File> {
         let opened = match self {
             Self::Directory(dir) => File::open(dir.join(file.to_string())).map_err(anyhow::Error::from),
             Self::Bucket(bucket) => download(bucket, &file.to_string()).await,
@@ -184,7 +236,13 @@ fn bucket_at(url: &str) -> Result<Arc<dyn ObjectStore>> {
 }
 
 async fn files_in_bucket(bucket: &Arc<dyn ObjectStore>) -> Result<Vec<BackupFile>> {
-    let objects: Vec<_> = bucket.list(None).try_collect().await?;
+    let mut objects = Vec::new();
+    // The other directories can hold millions of objects.
+    for directory in bucket.list_with_delimiter(None).await?.common_prefixes {
+        if directory.filename().is_some_and(|name| name.starts_with("shard-")) {
+            objects.extend(bucket.list(Some(&directory)).try_collect::<Vec<_>>().await?);
+        }
+    }
     // Ignore objects that are not backup files.
     Ok(objects
         .iter()

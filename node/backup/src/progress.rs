@@ -9,7 +9,7 @@ use std::time::Instant;
 const INTERVAL_MS: u64 = 2_000;
 
 /// Counts the bytes and objects of one step, and reports them on standard error.
-pub(super) struct Progress {
+pub struct Progress {
     step: String,
     /// The expected number of objects, or 0 if the step handles none.
     total_objects: usize,
@@ -20,7 +20,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(step: impl Into<String>, total_objects: usize) -> Arc<Self> {
+    /// Starts a step that handles `total_objects` objects, or only bytes if that is 0.
+    pub fn new(step: impl Into<String>, total_objects: usize) -> Arc<Self> {
         Arc::new(Self {
             step: step.into(),
             total_objects,
@@ -31,7 +32,7 @@ impl Progress {
         })
     }
 
-    pub(super) fn add_object(&self, bytes: u64) {
+    pub(crate) fn add_object(&self, bytes: u64) {
         self.objects.fetch_add(1, Relaxed);
         self.add_bytes(bytes);
     }
@@ -58,14 +59,15 @@ impl Progress {
     }
 
     /// Wraps a reader or writer so that its bytes count as progress.
-    pub(super) fn track<T>(self: &Arc<Self>, inner: T) -> Tracked<T> {
+    pub fn track<T>(self: &Arc<Self>, inner: T) -> Tracked<T> {
         let progress = Arc::clone(self);
         Tracked { inner, progress }
     }
 }
 
 /// A reader or writer whose bytes count as progress.
-pub(super) struct Tracked<T> {
+pub struct Tracked<T> {
+    /// The wrapped reader or writer.
     pub inner: T,
     progress: Arc<Progress>,
 }

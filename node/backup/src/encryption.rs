@@ -24,15 +24,35 @@ const WORK_FACTOR: u8 = 12;
 const WORK_FACTOR_MAX: u8 = 20;
 
 /// Returns a writer that encrypts to `output`. The file is incomplete until [`StreamWriter::finish`] is called.
-pub(super) fn encrypt<W: Write>(output: W, key: &str) -> Result<StreamWriter<W>> {
+///
+/// # Errors
+/// Fails if the header cannot be written.
+pub fn encrypt<W: Write>(output: W, key: &str) -> Result<StreamWriter<W>> {
     let mut recipient = scrypt::Recipient::new(SecretString::from(key.to_owned()));
     recipient.set_work_factor(WORK_FACTOR);
     let encryptor = Encryptor::with_recipients(iter::once(&recipient as &dyn age::Recipient))?;
     Ok(encryptor.wrap_output(output)?)
 }
 
+/// Encrypts `content` if there is a key.
+pub(crate) fn encrypt_all(content: Vec<u8>, key: Option<&str>) -> Result<Vec<u8>> {
+    let Some(key) = key else { return Ok(content) };
+    let mut writer = encrypt(Vec::new(), key)?;
+    writer.write_all(&content)?;
+    Ok(writer.finish()?)
+}
+
+/// Returns the whole content of `stored`, as [`decrypt`] reads it.
+pub(crate) fn decrypt_all(stored: impl AsRef<[u8]> + Send + 'static, key: Option<&str>) -> Result<Vec<u8>> {
+    let mut content = Vec::with_capacity(stored.as_ref().len());
+    decrypt(io::Cursor::new(stored), key)?
+        .read_to_end(&mut content)
+        .context("the file is damaged")?;
+    Ok(content)
+}
+
 /// Returns whether a file that starts with `header` is an age file.
-pub(super) fn is_encrypted(header: &[u8]) -> bool {
+pub fn is_encrypted(header: &[u8]) -> bool {
     header.starts_with(AGE_MAGIC)
 }
 
@@ -41,7 +61,7 @@ pub(super) fn is_encrypted(header: &[u8]) -> bool {
 /// # Errors
 /// Fails if the file is encrypted and `key` is missing or wrong, or with [`io::ErrorKind::Unsupported`] if it has the pre-release
 /// encryption format.
-pub(super) fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) -> Result<Box<dyn Read + Send>> {
+pub fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) -> Result<Box<dyn Read + Send>> {
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     let input = io::Cursor::new(magic).chain(input);

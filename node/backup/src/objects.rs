@@ -9,7 +9,6 @@
 //! of key never overwrites what an earlier backup needs.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -18,43 +17,51 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use routing::archive::ArchiveObject;
-use routing::command::FORMAT;
 use routing::ids::TenantId;
 use routing::state::State;
 use runtime::object_store::{is_missing, write_paced};
 
-use super::encryption;
-use super::progress::Progress;
-use super::store::Store;
+use crate::encryption;
+use crate::progress::Progress;
+use crate::store::Store;
 
 const PLAIN_DIRECTORY: &str = "archive";
 /// The number of objects that are in transit, and so in memory, at once.
 const CONCURRENCY: usize = 4;
 
 /// An object and the tenant that owns it.
-pub(super) type TenantObject = (TenantId, ArchiveObject);
+pub type TenantObject = (TenantId, ArchiveObject);
 
 /// The error for an object of which a backup has no intact copy.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum DamagedCopy {
+pub enum DamagedCopy {
+    /// The copy does not match the catalog's digest.
     #[error("{0} is damaged; delete it, and the next backup copies it again if the cluster has it")]
     Corrupt(Path),
+    /// There is no copy.
     #[error("{0} is missing from the backup; the next backup copies it again if the cluster has it")]
     Missing(Path),
 }
 
-/// Returns the objects in the catalogs of a tenant shard's backup file.
-pub(super) fn listed_in(file: impl Read) -> Result<Vec<TenantObject>> {
-    let state = ::cluster::backup::state_of(file, FORMAT, runtime::next_format::supported_versions())?;
-    let state = State::read(&mut state.as_slice())?;
+/// Returns the objects in the catalogs of a tenant shard.
+pub fn listed_in(state: &State) -> Vec<TenantObject> {
     let mut objects = Vec::new();
     for (id, tenant) in state.tenants() {
         objects.extend(tenant.archive().iter().map(|object| (id, object.clone())));
     }
-    Ok(objects)
+    objects
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
+pub(crate) async fn exists(store: &dyn ObjectStore, path: &Path) -> Result<bool> {
+    match store.head(path).await {
+        Ok(_) => Ok(true),
+        Err(object_store::Error::NotFound { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Formats bytes in lowercase hexadecimal.
+pub fn hex(bytes: &[u8]) -> String {
     bytes
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -64,7 +71,10 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 
 /// Runs `step` for each object, a few at a time, and reports the progress under `name`. Returns the objects for
 /// which `step` returned `true`.
-pub(super) async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
+///
+/// # Errors
+/// Returns the first error of `step`.
+pub async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
     name: &str,
     objects: &'a [TenantObject],
     step: impl Fn(&'a TenantObject) -> F,
@@ -83,7 +93,7 @@ pub(super) async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
 }
 
 /// The archive objects in a backup location, as seen with one backup key.
-pub(super) struct BackupObjects {
+pub struct BackupObjects {
     root: Arc<dyn ObjectStore>,
     /// The path of `root`, if it is a local directory.
     local_root: Option<PathBuf>,
@@ -92,7 +102,11 @@ pub(super) struct BackupObjects {
 }
 
 impl BackupObjects {
-    pub(super) fn open(store: &Store, secret: Option<&str>) -> Result<Self> {
+    /// Opens the copies that are encrypted with `secret`.
+    ///
+    /// # Errors
+    /// Fails if the location's directory cannot be created.
+    pub fn open(store: &Store, secret: Option<&str>) -> Result<Self> {
         let mut objects = Self::new(store.root()?, secret);
         if let Store::Directory(dir) = store {
             objects.local_root = Some(dir.clone());
@@ -100,7 +114,7 @@ impl BackupObjects {
         Ok(objects)
     }
 
-    fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
+    pub(crate) fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
         let directory = match secret {
             None => PLAIN_DIRECTORY.to_owned(),
             Some(secret) => {
@@ -126,27 +140,40 @@ impl BackupObjects {
         [self.directory.as_str(), PLAIN_DIRECTORY].map(|directory| Self::path(directory, object))
     }
 
+    /// Returns where the copy of an object belongs, given its name in the cluster's archive.
+    pub(crate) fn path_of_copy(&self, name: &Path) -> Path {
+        Path::from(format!("{}/{name}", self.directory))
+    }
+
+    /// Returns whether there is a copy of an object, given its name in the cluster's archive.
+    pub(crate) async fn contains(&self, name: &Path) -> Result<bool> {
+        exists(&*self.root, &self.path_of_copy(name)).await
+    }
+
     async fn list(&self, directory: &Path) -> Result<BTreeSet<Path>> {
         let paths = self.root.list(Some(directory)).map_ok(|meta| meta.location);
         Ok(paths.try_collect().await?)
     }
 
     /// Returns those of `objects` that have no copy yet.
-    pub(super) async fn missing(&self, mut objects: Vec<TenantObject>) -> Result<Vec<TenantObject>> {
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable.
+    pub async fn missing(&self, mut objects: Vec<TenantObject>) -> Result<Vec<TenantObject>> {
         let present = self.list(&Path::from(self.directory.as_str())).await?;
         objects.retain(|object| !present.contains(&Self::path(&self.directory, object)));
         Ok(objects)
     }
 
     /// Verifies an object's content, encrypts it if there is a key, and stores it atomically.
-    pub(super) async fn put(&self, object: &TenantObject, content: Vec<u8>) -> Result<()> {
+    ///
+    /// # Errors
+    /// Fails if the content is damaged or the location is unavailable.
+    pub async fn put(&self, object: &TenantObject, content: Vec<u8>) -> Result<()> {
         let (entry, secret) = (object.1.clone(), self.secret.clone());
         let stored = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
             archive::verify(&entry, &content)?;
-            let Some(secret) = secret else { return Ok(content) };
-            let mut writer = encryption::encrypt(Vec::new(), &secret)?;
-            writer.write_all(&content)?;
-            Ok(writer.finish()?)
+            encryption::encrypt_all(content, secret.as_deref())
         });
         let (path, stored) = (Self::path(&self.directory, object), stored.await??);
         if let Some(dir) = self.local_root.clone() {
@@ -158,7 +185,10 @@ impl BackupObjects {
     }
 
     /// Returns the decrypted and verified content of an object.
-    pub(super) async fn get(&self, object: &TenantObject) -> Result<Vec<u8>> {
+    ///
+    /// # Errors
+    /// Fails with [`DamagedCopy`] if there is no intact copy, or if the location is unavailable.
+    pub async fn get(&self, object: &TenantObject) -> Result<Vec<u8>> {
         for path in self.paths(object) {
             let stored = match self.root.get(&path).await {
                 Err(error) if is_missing(&error) => continue,
@@ -166,8 +196,7 @@ impl BackupObjects {
             };
             let (entry, secret) = (object.1.clone(), self.secret.clone());
             let content = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
-                let mut content = Vec::with_capacity(stored.len());
-                encryption::decrypt(io::Cursor::new(stored), secret.as_deref())?.read_to_end(&mut content)?;
+                let content = encryption::decrypt_all(stored, secret.as_deref())?;
                 archive::verify(&entry, &content)?;
                 Ok(content)
             });
@@ -176,8 +205,12 @@ impl BackupObjects {
         Err(DamagedCopy::Missing(Self::path(&self.directory, object)).into())
     }
 
-    /// Deletes every copy except those of `needed` under this key, and returns how many it deleted.
-    pub(super) async fn retain(&self, needed: &[TenantObject]) -> Result<usize> {
+    /// Deletes every copy except those of `needed` under this key and those of objects that were sealed at or after
+    /// `keep_from_ms`, in Unix milliseconds. Returns how many it deleted.
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable.
+    pub async fn retain(&self, needed: &[TenantObject], keep_from_ms: u64) -> Result<usize> {
         let is_archive = |name: &str| match name.strip_prefix(PLAIN_DIRECTORY) {
             Some(rest) => rest.is_empty() || (rest.len() == 9 && rest.starts_with('-')),
             None => false,
@@ -191,7 +224,8 @@ impl BackupObjects {
         // Other files in these directories are not ours.
         unused.retain(|path| {
             path.filename()
-                .is_some_and(|name| name.parse::<routing::ids::ObjectId>().is_ok())
+                .and_then(|name| name.parse::<routing::ids::ObjectId>().ok())
+                .is_some_and(|id| (id.0 >> 80) < u128::from(keep_from_ms))
         });
         let needed: BTreeSet<[Path; 2]> = needed.iter().map(|object| self.paths(object)).collect();
         for [own, plain] in needed {
@@ -266,7 +300,12 @@ mod tests {
         for (objects, id) in [(&old, 1), (&new, 1), (&new, 2)] {
             objects.put(&object(id), CONTENT.to_vec()).await.unwrap();
         }
-        assert_eq!(new.retain(&[object(1), object(1)]).await.unwrap(), 2);
+        assert_eq!(
+            new.retain(&[], 0).await.unwrap(),
+            0,
+            "the archived log needs recent objects"
+        );
+        assert_eq!(new.retain(&[object(1), object(1)], u64::MAX).await.unwrap(), 2);
         assert_eq!(new.missing(vec![object(1), object(2)]).await.unwrap(), [object(2)]);
         assert!(old.get(&object(1)).await.is_err());
     }

@@ -1,0 +1,134 @@
+//! Lists what a backup location holds for point-in-time restore. It reads only names and headers.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, anyhow, bail};
+use cluster::state_machine::ShardId;
+use engine::metadata::METADATA_SHARD;
+
+use crate::log::{self, ArchivedLog};
+use crate::store::Store;
+use crate::window::{ShardHistory, ShardPlan, Window, format_time, intersect};
+
+/// The backups and the archived log of all shards.
+pub struct Inventory {
+    /// The archived log, if the location has one.
+    pub log: Option<ArchivedLog>,
+    /// The shards that have a backup or an archived log.
+    pub shards: BTreeMap<ShardId, ShardHistory>,
+    /// The errors of the backup files that were left out, such as those with an earlier key.
+    pub unreadable: Vec<anyhow::Error>,
+}
+
+impl Inventory {
+    /// Lists a location.
+    ///
+    /// # Errors
+    /// Fails if the location is unavailable, or if it has a log and files of another timeline.
+    pub async fn read(store: &Store, secret: Option<&str>) -> Result<Self> {
+        if let Store::Directory(dir) = store
+            && !dir.exists()
+        {
+            bail!("{}: no backup found", dir.display());
+        }
+        let (root, mut shards, mut unreadable) = (store.root()?, BTreeMap::<_, ShardHistory>::new(), Vec::new());
+        let mut timelines = log::timelines(&*root).await?;
+        let log = timelines.first().map(|&timeline| ArchivedLog {
+            root,
+            secret: secret.map(str::to_owned),
+            timeline,
+        });
+        for file in store.files().await?.into_values().flatten() {
+            let backups = &mut shards.entry(file.shard).or_default().backups;
+            match store.header(&file, secret).await {
+                Ok(info) if info.after <= backups.last().map_or(0, |(previous, _)| previous.index) => {
+                    timelines.insert(info.timeline);
+                    backups.push((file, info));
+                }
+                Ok(_) => unreadable.push(anyhow!("{file}: the backup before it is missing")),
+                Err(error) => unreadable.push(error),
+            }
+        }
+        if let Some(log) = &log {
+            if let Some(other) = timelines.iter().find(|other| **other != log.timeline) {
+                bail!(
+                    "the location has files of different clusters, or from before and after a site promotion (timelines \
+                     {} and {other}): move the files of one to another location",
+                    log.timeline
+                );
+            }
+            // A head that is read after the listing could count files that the listing lacks.
+            for shard in log.shards().await? {
+                let history = shards.entry(shard).or_default();
+                history.head = log.head(shard).await?;
+                history.files = log.files(shard).await?;
+            }
+        }
+        Ok(Self {
+            log,
+            shards,
+            unreadable,
+        })
+    }
+
+    /// Returns the periods to which all shards can be restored, in ascending order.
+    pub fn windows(&self) -> Vec<Window> {
+        // Other shards can be restored as empty to a time before they were added, but the cluster itself cannot.
+        let first = self.shards.get(&METADATA_SHARD).map(|metadata| metadata.files.first());
+        let created_ms = first.map(|file| file.filter(|file| file.after == 0).map_or(0, |file| file.until_ms));
+        let all = Vec::from_iter(created_ms.map(|created_ms| created_ms..=u64::MAX));
+        (self.shards.values()).fold(all, |common, shard| intersect(&common, &shard.windows()))
+    }
+
+    /// Describes the gaps and the restorable periods, one per line.
+    pub fn describe(&self) -> String {
+        if self.log.is_none() {
+            return "the location has no archived log: set `log_archive.url` on all nodes".to_owned();
+        }
+        let mut lines = Vec::new();
+        for (shard, history) in &self.shards {
+            for (first, last) in history.gaps().into_iter().map(|gap| gap.into_inner()) {
+                lines.push(format!(
+                    "shard {shard}: gap in the archived log, entries {first} to {last}"
+                ));
+            }
+            if history.windows().is_empty() {
+                lines.push(format!(
+                    "shard {shard}: the archived log does not continue from any backup"
+                ));
+            }
+        }
+        let windows = self.windows();
+        if windows.is_empty() {
+            lines.push("no time is restorable: take a backup while the log is being archived".to_owned());
+        }
+        for (from, until) in windows.into_iter().map(Window::into_inner) {
+            lines.push(format!(
+                "restorable from {} to {}",
+                format_time(from),
+                format_time(until)
+            ));
+        }
+        lines.join("\n")
+    }
+
+    /// Chooses the files that restore each shard to `target_ms`, in Unix milliseconds.
+    ///
+    /// # Errors
+    /// Fails if that time is in none of the [`Self::windows`].
+    pub fn plan(&self, target_ms: u64) -> Result<(ArchivedLog, BTreeMap<ShardId, ShardPlan>)> {
+        let plans = self
+            .shards
+            .iter()
+            .map(|(shard, history)| Some((*shard, history.plan(target_ms)?)));
+        let is_inside = self.windows().iter().any(|window| window.contains(&target_ms));
+        let plan = self.log.clone().zip(plans.collect()).filter(|_| is_inside);
+        plan.ok_or_else(|| {
+            anyhow!(
+                "{} is outside the restorable window\n{}",
+                format_time(target_ms),
+                self.describe()
+            )
+        })
+    }
+}

@@ -70,7 +70,7 @@ class Response:
         return {name: value for name, value in pairs if value}
 
 
-def request(port, method, path, token=None, body=None, headers=None, source="127.0.0.1"):
+def request(port, method, path, token=None, body=None, headers=None, source="127.0.0.1", host="127.0.0.1"):
     """Sends a request from the loopback address `source`. Retries a 429 that asks for a short delay."""
     headers = dict(headers or {})
     if token:
@@ -78,7 +78,7 @@ def request(port, method, path, token=None, body=None, headers=None, source="127
     if body is not None and not isinstance(body, bytes):
         body, headers["Content-Type"] = json.dumps(body).encode(), "application/json"
     for _ in range(200):
-        with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=40, source_address=(source, 0))) as connection:
+        with closing(http.client.HTTPConnection(host, port, timeout=40, source_address=(source, 0))) as connection:
             connection.request(method, path, body, headers)
             response = Response(connection.getresponse())
         delay_ms = response.status == 429 and response.json.get("retry_after_ms")
@@ -95,17 +95,17 @@ class WebSocket:
 
     TEXT, CLOSE, PING, PONG = 1, 8, 9, 10
 
-    def __init__(self, port, token):
-        self.socket = socket.create_connection(("127.0.0.1", port))
+    def __init__(self, port, token, host="127.0.0.1", **hello):
+        self.socket = socket.create_connection((host, port))
         self.frames, self.closed, self.stream = [], False, self.socket.makefile("rb")
         key = base64.b64encode(secrets.token_bytes(16)).decode()
-        upgrade = f"GET /v1/ws HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
+        upgrade = f"GET /v1/ws HTTP/1.1\r\nHost: {host}:{port}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
         self.socket.sendall(f"{upgrade}Sec-WebSocket-Key: {key}\r\nSec-WebSocket-Protocol: kaiwa.v1\r\n\r\n".encode())
         require(self.stream.readline().startswith(b"HTTP/1.1 101"), "the WebSocket upgrade was refused")
         while self.stream.readline().strip():
             pass
         threading.Thread(target=self.read, daemon=True).start()
-        self.send({"type": "hello", "token": token, "instance": secrets.randbits(50)})
+        self.send({"type": "hello", "token": token, "instance": secrets.randbits(50), **hello})
         until("the server answers `hello`", lambda: self.frames or self.closed)
         require(self.frames and self.frames[0]["type"] != "error", f"`hello` was refused: {self.frames}")
 

@@ -16,10 +16,11 @@ class Background:
     """A mixin that serves a free loopback port on a daemon thread."""
 
     daemon_threads = True
+    host = "127.0.0.1"
     request_queue_size = 128
 
     def __init__(self, handler):
-        super().__init__(("127.0.0.1", 0), handler)
+        super().__init__((self.host, 0), handler)
         self.port = self.server_address[1]
         threading.Thread(target=self.serve_forever, daemon=True).start()
 

@@ -29,6 +29,7 @@ DEADLINE_S = 180
 MAY_BE_EMPTY = ["kaiwa_service_level_ratio", "kaiwa_abandonment_ratio", "kaiwa_occupancy_ratio"]
 # Metrics of things that the demo does not do by itself: automation, backups, webhooks, streams, searches, exports and snapshot transfers.
 MAY_BE_EMPTY += ["kaiwa_analytics_export_lag_seconds", "kaiwa_analytics_exports_total", "kaiwa_backup_last_run_timestamp_seconds"]
+MAY_BE_EMPTY += [f"kaiwa_log_archive_{name}" for name in ("lag_seconds", "last_gap_timestamp_seconds", "uploaded_bytes_total", "unpreserved_objects_total")]
 MAY_BE_EMPTY += ["kaiwa_automation_runs_total", "kaiwa_automation_triggers_total", "kaiwa_automation_errors_total", "kaiwa_external_events_total"]
 MAY_BE_EMPTY += ["kaiwa_webhook_lag_seconds", "kaiwa_stream_lag_seconds", "kaiwa_index_query_duration_seconds"]
 MAY_BE_EMPTY += ["kaiwa_raft_catch_up_sent_bytes_total", "kaiwa_raft_catch_up_resumptions_total", "kaiwa_raft_log_holds_abandoned_total"]
@@ -36,6 +37,10 @@ MAY_BE_EMPTY += ["kaiwa_raft_catch_up_sent_bytes_total", "kaiwa_raft_catch_up_re
 MAY_BE_EMPTY += ["kaiwa_workforce_job_duration_seconds", "kaiwa_quality_samples_total", "kaiwa_quality_review_changes_total"]
 MAY_BE_EMPTY += ["kaiwa_fallback_requests_total"]
 MAY_BE_EMPTY += ["kaiwa_article_searches_total", "kaiwa_article_search_duration_seconds", "kaiwa_embedded_texts_total", "kaiwa_embedding_pending_passages"]
+# The demo has one site.
+MAY_BE_EMPTY += ["kaiwa_site_"]
+# The demo neither moves nor throttles its tenant.
+MAY_BE_EMPTY += ["kaiwa_tenant_throttle_limit", "kaiwa_tenant_move_pause_seconds"]
 # The demo's customers do not visit the help center.
 MAY_BE_EMPTY += ['route=~"/help/.*"']
 

@@ -32,6 +32,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
 from node import ROOT, Node, free_ports, wait_for
+from tenant_load import Customer, create_tenant, plan, stop_and_verify
 
 FIRES_WITHIN = 90
 OVER_WITHIN = 120
@@ -39,12 +40,14 @@ OVER_WITHIN = 120
 EVICTED_WITHIN = 180
 # The thresholds that are lowered to save time.
 THRESHOLDS = {
+    "move_age_seconds) > 1800": "move_age_seconds) > 3",
     "lag_entries > 10000": "lag_entries > 100",
     "wait_seconds > 60": "wait_seconds > 3",
     "backlog_age_seconds) > 3 * 86400": "backlog_age_seconds) > 3",
     "lag_seconds > 3600": "lag_seconds > 3",
     "age_seconds > 10800": "age_seconds > 10",
     "export_lag_seconds > 10800": "export_lag_seconds > 15",
+    "log_archive_lag_seconds) > 600": "log_archive_lag_seconds) > 15",
     "job_age_seconds > 3600": "job_age_seconds > 3",
     "index_lag_seconds > 300": "index_lag_seconds > 10",
 }
@@ -157,6 +160,8 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: kaiwa
     static_configs: [{{ targets: {json.dumps(targets)} }}]
+  - job_name: sites
+    file_sd_configs: [{{ files: [sites.json], refresh_interval: 1s }}]
 """)
         [port] = free_ports(1)
         self.prometheus = f"http://127.0.0.1:{port}"
@@ -905,6 +910,41 @@ def backup_fails(cluster):
     node.run("backup", "create", blocked)
 
 
+def archive_log_to(cluster, location, **settings):
+    for node in cluster.nodes:
+        reconfigure(node, KAIWA_LOG_ARCHIVE__URL=str(location), KAIWA_LOG_ARCHIVE__INTERVAL_S="1", **settings)
+
+
+def resume_log_archive(cluster, location):
+    node = cluster.nodes[0]
+    node.run("backup", "create", location)
+    assert until(lambda: "restorable from" in node.run("backup", "list", location), 60) is not None, "no window has started"
+    for node in cluster.nodes:
+        reconfigure(node)
+
+
+def log_archive_unmounted(cluster):
+    location = cluster.folder / "log-archive-unmounted"
+    archive_log_to(cluster, location)
+    yield
+    location.mkdir()
+    resume_log_archive(cluster, location)
+
+
+def log_archive_gap(cluster):
+    def is_purged():
+        shards = [node.ask("GET", "/v1/admin/cluster/status")["shards"][0] for node in cluster.nodes]
+        return all(shard["purged_index"] >= applied for shard in shards)
+
+    location = cluster.folder / "log-archive-gap"
+    applied = cluster.nodes[0].ask("GET", "/v1/admin/cluster/status")["shards"][0]["applied_index"]
+    archive_log_to(cluster, location, KAIWA_CLUSTER__ERASURE_DEADLINE_S="64")
+    assert until(is_purged, 90) is not None, "the logs were held beyond the erasure deadline"
+    location.mkdir()
+    yield
+    resume_log_archive(cluster, location)
+
+
 def slas_breached(cluster):
     node, path = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}/policy"
     policy = node.ask("GET", path)["policy"]
@@ -982,6 +1022,46 @@ def balancer_left_off(cluster):
         node.run("cluster", "transfer-leader", str(transfer["shard"]), str(transfer["to"]))
 
 
+def move_hangs(cluster):
+    node = cluster.nodes[0]
+    create_tenant(node, "moving")
+    source = plan(node)["tenants"]["moving"]["shard"]
+    fail(cluster, "moves::copied", "return(hold)")
+    node.run("tenant", "move", "moving", "--to", str(source % 4 + 1), "--no-wait")
+    yield
+    leader = next(shard["leader"] for shard in node.ask("GET", "/v1/admin/cluster/status")["shards"] if shard["shard"] == source)
+    node.run("cluster", "transfer-leader", str(source), str(leader % 3 + 1))
+    assert until(lambda: "rolled_back" in node.run("cluster", "moves"), 60) is not None
+    fail(cluster, "moves::copied", "off")
+
+
+def tenant_floods(cluster):
+    node = cluster.nodes[0]
+    (quiet,), noisy = create_tenant(node, "quiet"), create_tenant(node, "noisy", 48)
+    shards = {name: str(tenant["shard"]) for name, tenant in plan(node)["tenants"].items()}
+    node.run("tenant", "move", "noisy", "--to", shards["quiet"])
+    node.run("tenant", "placement", "noisy", "pinned")
+    node.run("cluster", "balance", "--throttle-above", "15")
+    customers = [Customer(cluster.nodes[1:], quiet, 3)]
+    until(lambda: len(customers[0].acks) > 30, 60)
+    customers += [Customer(cluster.nodes[1:], token) for token in noisy]
+    yield
+    node.run("cluster", "balance", "--throttle-above", "0")
+    assert until(lambda: not plan(node)["tenants"]["noisy"]["throttled_to"], 30) is not None
+    stop_and_verify(customers)
+
+
+def shard_stays_pending(cluster):
+    # A file in place of the shard's directory keeps a majority from opening it.
+    obstacles = [cluster.folder / f"data-{number}/shards/5" for number in (1, 2)]
+    for obstacle in obstacles:
+        obstacle.touch()
+    cluster.nodes[0].ask("PUT", "/v1/admin/cluster/shards", {"count": 5})
+    yield
+    for obstacle in obstacles:
+        obstacle.unlink()
+
+
 def new_node_freezes(cluster):
     first = cluster.nodes[0]
     node = Server(first.kaiwa, cluster.folder, 4, more=cluster.encryption)
@@ -1005,6 +1085,61 @@ def new_node_freezes(cluster):
     adding.join()
     first.run("cluster", "remove-node", "4")
     cluster.nodes.pop().kill()
+
+
+@contextmanager
+def two_sites(cluster):
+    """Runs a second, monitored cluster with one node at each of two sites. Yields those nodes and the witness's process."""
+    kaiwa, folder = cluster.nodes[0].kaiwa, tempfile.mkdtemp(dir=cluster.folder)
+    third = Node(kaiwa, folder, 100)
+    lease = f'witness_id = 100\nwitness_address = "127.0.0.1:{third.cluster}"\nlease_s = 4\n'
+    nodes = [Server(kaiwa, folder, number, more=f'[site]\nname = "{site}"\n{lease}') for number, site in enumerate(["east", "west"], 1)]
+    witness = subprocess.Popen([kaiwa, "witness", "--config", third.file], env=third.environment, stderr=subprocess.DEVNULL)
+    targets = cluster.folder / "sites.json"
+    try:
+        for node in nodes:
+            node.start()
+        nodes[0].run("cluster", "init", "--shards", "1", *(f"--node={node.number}=127.0.0.1:{node.cluster}" for node in nodes))
+        for node in nodes:
+            wait_for(f"{node.admin}/readyz")
+        targets.write_text(json.dumps([{"targets": [node.admin.removeprefix("http://") for node in nodes]}]))
+        yield *nodes, witness
+        # The alerts must resolve because of the fix, not because this cluster ends.
+        firing = 'ALERTS{alertname=~"Kaiwa(Standby|Witness|Site|DivergedData).*"}'
+        assert until(lambda: not cluster.asked(firing), OVER_WITHIN) is not None, cluster.asked(firing)
+    finally:
+        targets.write_text("[]")
+        for process in filter(None, [witness, *(node.process for node in nodes)]):
+            process.kill()
+            process.wait()
+
+
+def standby_down(cluster):
+    with two_sites(cluster) as (east, west, _):
+        west.kill()
+        east.run("cluster", "balance", "--disable")
+        yield
+        west.start()
+
+
+def witness_and_standby_down(cluster):
+    with two_sites(cluster) as (_, west, witness):
+        witness.send_signal(signal.SIGSTOP)
+        west.kill()
+        yield
+        witness.send_signal(signal.SIGCONT)
+        west.start()
+
+
+def site_rejoined(cluster):
+    with two_sites(cluster) as (east, west, _):
+        east.kill()
+        west.run("site", "promote", "--accept-data-loss")
+        east.start()
+        until(lambda: west.ask("GET", "/v1/admin/cluster/sites")["nodes"][0]["role"] == "fenced", 60)
+        west.run("site", "rejoin")
+        yield
+        shutil.rmtree(*east.ask("GET", "/v1/admin/cluster/sites")["diverged_directories"])
 
 
 def commands_undecryptable(cluster):
@@ -1075,13 +1210,22 @@ WALKS = {
     "KaiwaIndexErrors": search_engine_down,
     "KaiwaAnalyticsExportLagHigh": export_blocked,
     "KaiwaBackupFailing": backup_fails,
+    "KaiwaLogArchiveLagHigh": log_archive_unmounted,
+    "KaiwaLogArchiveGap": log_archive_gap,
     "KaiwaSlaAttainmentLow": slas_breached,
     "KaiwaAutomationFailing": rule_fails,
     # Must not follow a restart or a transfer, which leaves the leaders unbalanced for a while.
     "KaiwaLeadersUnbalanced": balancer_left_off,
     "KaiwaPlanningJobsFailing": planning_job_fails,
     "KaiwaPlanningJobsDelayed": planning_job_stuck,
+    "KaiwaStandbyLagHigh": standby_down,
+    "KaiwaWitnessUnreachable": witness_and_standby_down,
+    "KaiwaSiteNotServing": witness_and_standby_down,
+    "KaiwaDivergedDataKept": site_rejoined,
     "KaiwaCatchUpStalled": new_node_freezes,
+    "KaiwaTenantMoveStuck": move_hangs,
+    "KaiwaTenantThrottled": tenant_floods,
+    "KaiwaShardsPending": shard_stays_pending,
     # Must run last. A node that replayed its log without the failpoint would accept the commands that the others rejected.
     "KaiwaCommandsUndecryptable": commands_undecryptable,
 }

@@ -29,6 +29,7 @@ mod power;
 mod reset;
 mod restart;
 mod sealing;
+mod sharding;
 mod slow_disk;
 mod snapshot_cut;
 mod transfer;
@@ -124,6 +125,7 @@ pub const ALL: &[&[Kind]] = &[
     clients::KINDS,
     panics::KINDS,
     sealing::KINDS,
+    sharding::KINDS,
     bucket::KINDS,
     derived::KINDS,
 ];

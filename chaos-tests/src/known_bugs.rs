@@ -45,6 +45,13 @@ pub const ALL: &[Bug] = &[
         invariants: "IK",
     },
     Bug {
+        name: "moves::two_owners",
+        scenario: "move-partitions",
+        only: "partition-move-committed",
+        seeds: 3,
+        invariants: "ABE",
+    },
+    Bug {
         name: "cluster::lease_read",
         scenario: "time",
         only: "pause",

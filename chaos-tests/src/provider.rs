@@ -31,7 +31,7 @@ use crate::platform::Found;
 use crate::rest;
 use crate::world::{QUICK_EVICTION, SUPERVISOR, World, token_of};
 
-const TENANT: TenantId = TenantId(0xca11);
+pub(crate) const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
 /// The names of the provider's two main accounts. Only the first deduplicates requests by idempotency key.
 pub(crate) const ACCOUNTS: [&str; 2] = ["knows", "forgets"];

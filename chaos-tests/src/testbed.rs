@@ -460,6 +460,12 @@ impl Testbed {
         self.by_anybody(but, call).await.map(drop)
     }
 
+    /// Reads from the admin API of any running node, and retries until that succeeds.
+    pub(crate) async fn get(&mut self, path: &str) -> Result<serde_json::Value> {
+        let call = async |cluster: &LocalCluster, id| cluster.admin(id, reqwest::Method::GET, path, None).await;
+        self.by_anybody(&[], call).await
+    }
+
     /// Runs `kaiwa backup create` and returns its output.
     ///
     /// # Errors

@@ -82,7 +82,7 @@ pub(super) const KINDS: &[Kind] = kinds! {
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Configures a failpoint on every running node.
-async fn set_failpoint(testbed: &mut Testbed, name: &str, actions: &str) -> Result<()> {
+pub(super) async fn set_failpoint(testbed: &mut Testbed, name: &str, actions: &str) -> Result<()> {
     let (path, body) = (format!("/v1/admin/failpoints/{name}"), json!({ "actions": actions }));
     for node in testbed.awake() {
         testbed
@@ -95,7 +95,7 @@ async fn set_failpoint(testbed: &mut Testbed, name: &str, actions: &str) -> Resu
 }
 
 /// Returns whether what was appended to a log since it was opened contains `text`.
-fn has_logged((mut log, start): (&File, u64), text: &str) -> bool {
+pub(super) fn has_logged((mut log, start): (&File, u64), text: &str) -> bool {
     let mut appended = Vec::new();
     let read = log
         .seek(SeekFrom::Start(start))

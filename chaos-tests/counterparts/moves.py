@@ -1,0 +1,403 @@
+#!/usr/bin/env python3
+"""Moves a tenant between the shards of three nodes, and checks that neither its data nor its clients can tell.
+
+    cargo xtask suite ops moves
+"""
+
+import argparse
+import base64
+import hmac
+import itertools
+import json
+import secrets
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from analytics import DAY_MS, MORE, TAGS, history
+from clients import WebSocket, request
+from cluster import PICTURE, Cluster, tolerate_overload, until
+from node import ROOT, Node, wait_for
+
+SECRET = "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()
+SETTINGS = """
+[routing]
+evict_after = "1s"
+[[secret]]
+name = "signing"
+value = "{secret}"
+[[webhook]]
+name = "crm"
+url = "{url}/webhook"
+secrets = ["signing"]
+types = ["conversation.message"]
+[[channel]]
+name = "custom"
+channel = "custom"
+[channel.http]
+secrets = {{ signing = "signing" }}
+signature = {{ header = "x-signature", secret = "signing" }}
+receive = {{ events = ["body.events"], id = "event.id", from = "event.user", text = "event.text" }}
+send = {{ url = "'{url}/provider'", body = "{{'text': text}}", idempotent = false }}
+"""
+BEFORE_COMMIT = ["claimed", "begun", "copied", "drained", "frozen", "prepared"]
+AFTER_COMMIT = ["committed", "activated", "released"]
+
+
+class Receiver(BaseHTTPRequestHandler):
+    """A webhook and a messaging provider. The provider is slow, so that a cutover finds a message in flight."""
+
+    received = {"/webhook": [], "/provider": []}
+
+    def do_POST(self):
+        self.received[self.path].append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        time.sleep(0.3 if self.path == "/provider" else 0)
+        with suppress(OSError):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(b"{}")
+
+    def log_message(self, *_):
+        pass
+
+
+class Tenant:
+    """The tenant that moves, with data of every kind."""
+
+    def __init__(self, cluster):
+        self.cluster, self.path, self.now_ms = cluster, f"/v1/admin/tenants/{cluster.tenant}", int(time.time() * 1000)
+        self.key = self.admin("POST", "/api-keys", {"name": "moves", "scopes": ["conversations:read", "contacts:read", "contacts:write", "data:erase"]})["secret"]
+        for tag in TAGS:
+            self.admin("PUT", f"/resources/tag/{tag}", {"description": tag})
+        self.history, self.chats, self.files = history(self.now_ms), {}, []
+        self.import_some()
+        for name in ("sealed", "held", "erased", "redacted"):
+            self.chat(name)
+        self.call("PUT", f"{self.chats['held']}/hold", {"reason": "lawsuit"}).require()
+        self.seal()
+        self.call("DELETE", "/v1/contacts/erased").require()
+        self.call("POST", f"{self.chats['redacted']}/entries/1/redact", {"substrings": ["redacted"]}).require()
+        self.import_some()
+        self.chat("unsealed")
+        self.rename("Hana")
+        cluster.ask("PATCH", "/v1/me/profile", {"display_name": "Aiko A."})
+        self.agent = next(one["id"] for one in self.admin("GET", "/agents")["agents"] if '"aiko"' in json.dumps(one))
+
+    def admin(self, method, path, body=None):
+        return self.cluster.up[0].ask(method, self.path + path, body)
+
+    def call(self, method, path, body=None):
+        return request(self.cluster.up[0].api, method, path, self.key, body)
+
+    def import_some(self):
+        lines = self.cluster.folder / "history.ndjson"
+        lines.write_text("".join(json.dumps(one) + "\n" for one in itertools.islice(self.history, 15)))
+        self.cluster.up[0].run("import", "--tenant", self.cluster.tenant, lines)
+
+    def start(self, name, **more):
+        token = self.cluster.token("customer", name)
+        started = self.cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "message": {"text": f"parcel {name}"}, **more}, token)
+        return token, started["receipt"]["conversation"]
+
+    def chat(self, name):
+        token, conversation = self.start(name)
+        path = self.chats[name] = f"/v1/conversations/{conversation}"
+        file = self.cluster.ask("POST", f"{path}/files?name=a.png", PICTURE + secrets.token_bytes(150_000), token)["file"]
+        self.files.append(f"/v1/files/{file}")
+        self.cluster.ask("POST", f"{path}/close", {}, token)
+
+    def rename(self, name):
+        """A contact's updates are ordered by log index, so a shard with a shorter log could lose this one."""
+        self.call("PATCH", "/v1/contacts/sealed", {"fields": {"name": name}}).require()
+        assert name in self.call("GET", "/v1/contacts/sealed").text
+
+    def seal(self):
+        def is_sealed():
+            self.cluster.up[0].run("archive", "seal")
+            return self.admin("GET", "/disk-usage")["entries"]["records"] == 0
+
+        until("all transcripts have left the row store", is_sealed, 60)
+
+    def pages(self, path, name):
+        page, items = {"next": None}, []
+        while (page := self.admin("GET", path + (f"&after={page['next']}" if page["next"] else "")))[name]:
+            items += page[name]
+        return items
+
+    def audit(self):
+        node = self.cluster.up[0]
+        return request(urlsplit(node.admin).port, "GET", f"{self.path}/audit?after=0&limit=500", node.key).require().text
+
+    def data(self, node):
+        """Returns the responses of `node` about everything that the setup stored."""
+        paths = [*self.files, "/v1/holds", f"/v1/agents/{self.agent}/profile"]
+        for name, path in self.chats.items():
+            paths += [path, f"{path}/entries", f"/v1/contacts/{name}"]
+        responses = {path: request(node.api, "GET", path, self.key) for path in paths}
+        missing = [path for path, response in responses.items() if not response.ok]
+        assert set(missing) <= {self.files[2], self.chats["erased"], f"{self.chats['erased']}/entries", "/v1/contacts/erased"}, {path: responses[path] for path in missing}
+        found = {path: response.content if response.ok else response.status for path, response in responses.items()}
+        report = f"/reports?from_ms={self.now_ms - 7 * DAY_MS}&until_ms={self.now_ms - DAY_MS // 48}"
+        for path, name in [(f"{report}&by=queue", "rows"), (f"{report}&by=tag", "rows"), ("/resources/tag/refund/versions", None)]:
+            response = node.ask("GET", self.path + path)
+            found[path] = response[name] if name else response
+            assert found[path], path
+        for name in self.chats:
+            found[f"search {name}"] = [hit["conversation"] for hit in node.ask("GET", f"{self.path}/conversations?text={name}")["conversations"]]
+        return found
+
+    @contextmanager
+    def unchanged(self):
+        before, feed, audit = self.data(self.cluster.up[0]), self.pages("/feed?limit=500", "events"), self.audit()
+        assert before["search sealed"] and not before["search erased"] and before[self.chats["erased"]] == 404 and feed and audit
+        yield before
+        for node in self.cluster.up:
+            self.compare(before, node)
+        assert self.pages("/feed?limit=500", "events")[: len(feed)] == feed, "the event feed changed"
+        assert self.audit().startswith(audit), "the audit log changed"
+
+    def compare(self, before, node):
+        # A node that had no replica first builds its index.
+        until("the search index is complete", lambda: node.ask("GET", f"{self.path}/conversations?text=sealed")["conversations"], 60)
+        for what, value in self.data(node).items():
+            assert value == before[what], f"node {node.number}, {what}: {str(before[what])[:1500]} became {str(value)[:1500]}"
+
+    def begin(self, to=None):
+        self.admin("POST", "/move", {"shard": to or self.cluster.shard % 2 + 1})
+
+    def end(self, expected="completed"):
+        def finished():
+            with suppress(RuntimeError):
+                return (move := self.admin("GET", "/move"))["phase"] in ("completed", "rolled_back") and move
+
+        move = until("the move ends", finished, 60)
+        assert move["phase"] == expected, move
+        (self.cluster.shard,) = [one["shard"] for one in self.cluster.up[0].ask("GET", "/v1/admin/tenants")["tenants"]]
+        print(f"  {expected}, on shard {self.cluster.shard}: {move['copied_bytes']} bytes, pause {move.get('pause_ms')} ms", flush=True)
+
+    def move(self, to=None):
+        self.begin(to)
+        self.end()
+
+    def logged(self, text):
+        return (self.cluster.folder / "nodes.log").read_text().count(text)
+
+    def fail(self, step, actions):
+        for node in self.cluster.up:
+            node.ask("PUT", f"/v1/admin/failpoints/moves::{step}", {"actions": actions})
+
+    @contextmanager
+    def held_at(self, step):
+        before = self.logged("held at a failpoint")
+        self.fail(step, "return(hold)")
+        self.begin()
+        until(f"the move reaches `{step}`", lambda: self.logged("held at a failpoint") > before)
+        yield
+        self.fail(step, "off")
+
+
+def there_and_back(tenant):
+    for name in ("Ines", "Jun"):
+        removed = tenant.logged("move left behind")
+        with tenant.unchanged():
+            tenant.move()
+        until("all nodes remove the source's rows", lambda: tenant.logged("move left behind") >= removed + 3)
+        assert tenant.call("DELETE", "/v1/contacts/held").status == 409, "the legal hold is gone"
+        tenant.rename(name)
+        # The new rows of reports belong to days that the previous shard has sealed.
+        before = tenant.data(tenant.cluster.up[0])
+        tenant.import_some()
+        with tenant.unchanged() as after:
+            assert all(after[what] != before[what] for what in before if what.endswith("by=queue"))
+            tenant.seal()
+
+
+def texts(entries):
+    return [entry["content"]["body"]["text"] for entry in entries if entry["content"]["kind"] == "message"]
+
+
+@contextmanager
+def traffic(tenant):
+    """Chats through every node without retries, and then checks that each message arrived everywhere once and in order."""
+    cluster, stop, run = tenant.cluster, threading.Event(), secrets.token_hex(4)
+    body = json.dumps({"events": [{"id": run, "user": run, "text": "hello"}]}).encode()
+    signature = {"x-signature": hmac.new(SECRET.encode(), body, "sha256").hexdigest(), "Content-Type": "application/json"}
+    desk = WebSocket(cluster.nodes[1].api, cluster.agent)
+    request(cluster.nodes[0].api, "POST", f"/v1/channels/{cluster.tenant}/custom", body=body, headers=signature).require()
+    outbound = cluster.accept()
+    chats = [(node, *tenant.start(f"{run}-{node.number}")) for node in cluster.nodes]
+    links = [WebSocket(node.api, token) for node, token, _ in chats]
+    for _ in chats:
+        cluster.accept()
+    cursor = tenant.pages("/feed?limit=500", "events")[-1]["id"]
+
+    def write(node, token, conversation, interval_s):
+        sent, slowest = [], 0
+        while not stop.wait(interval_s) and len(sent) < 450:
+            sent.append(f"{run} {len(sent)}")
+            started = time.monotonic()
+            request(node.api, "POST", f"/v1/conversations/{conversation}/messages", token, {"body": {"text": sent[-1]}}).require()
+            slowest = max(slowest, time.monotonic() - started)
+        return sent, slowest
+
+    with ThreadPoolExecutor(len(chats) + 1) as pool:
+        writers = [pool.submit(write, *chat, 0.1) for chat in chats] + [pool.submit(write, cluster.nodes[2], cluster.agent, outbound, 0.4)]
+        try:
+            yield desk
+        finally:
+            stop.set()
+    sent, slowest = zip(*(writer.result() for writer in writers))
+    for (_, _, conversation), own, messages in zip(chats, links, sent):
+        assert texts(cluster.entries(conversation))[1:] == messages
+        for link in (own, desk):
+            until("a socket has each message once and in order", lambda: texts(one for one in link.frames if one["type"] == "entry" and one["conversation"] == conversation)[1:] == messages)
+    until("the provider has each reply once and in order", lambda: [one["text"] for one in Receiver.received["/provider"] if run in one["text"]] == sent[-1], 60)
+    assert "undelivered" not in json.dumps(cluster.entries(outbound))
+    feed = tenant.pages("/feed?limit=500", "events")
+    events = feed[[event["id"] for event in feed].index(cursor) + 1 :]
+    assert not [event for event in events if "presence" in event["type"]], "the agent's presence changed"
+    wanted = {event["id"] for event in events if event["type"] == "conversation.message" and run in json.dumps(event)}
+    assert len(wanted) == sum(map(len, sent))
+    until("the webhook has each event once", lambda: sorted(one["id"] for one in Receiver.received["/webhook"] if one["id"] in wanted) == sorted(wanted))
+    for _, _, conversation in chats:
+        assert cluster.ask("GET", f"/v1/conversations/{conversation}")["customer_present"]
+    for link in (*links, desk):
+        assert not link.closed and not [frame for frame in link.frames if frame["type"] == "error"], link.frames[-3:]
+        link.__exit__()
+    print(f"  {len(wanted)} messages arrived once and in order; the slowest request took {max(slowest) * 1000:.0f} ms", flush=True)
+
+
+def under_load(tenant):
+    cluster = tenant.cluster
+
+    def offer(conversation):
+        return until("the agent's socket gets the offer", lambda: next((one for one in desk.frames if conversation in json.dumps(one) and '"offered"' in json.dumps(one)), None))
+
+    with traffic(tenant) as desk:
+        token, offered = tenant.start("offered")
+        offer(offered)
+        repeated = (cluster.nodes[2].api, "POST", f"/v1/conversations/{offered}/messages", token, {"body": {"text": "once"}}, {"Idempotency-Key": "5-1"})
+        seq = request(*repeated)["seq"]
+        _, scheduled = tenant.start("scheduled", schedule={"at_ms": int(time.time() * 1000) + 8000})
+        tenant.move()
+        assert request(*repeated)["seq"] == seq, "a retry was applied again"
+        offer(scheduled)
+        assert {cluster.accept(), cluster.accept()} == {offered, scheduled}
+        for _ in range(3):
+            tenant.move()
+
+
+def failed_steps(tenant):
+    with tenant.unchanged(), traffic(tenant):
+        for step in BEFORE_COMMIT + AFTER_COMMIT:
+            tenant.fail(step, "1*panic")
+            tenant.begin()
+            tenant.end("rolled_back" if step in BEFORE_COMMIT else "completed")
+            tenant.fail(step, "off")
+        with tenant.held_at("copied"):
+            tenant.admin("DELETE", "/move")
+        tenant.end("rolled_back")
+
+
+def kills(tenant):
+    with tenant.unchanged():
+        for step, expected in (("frozen", "rolled_back"), ("committed", "completed")):
+            with tenant.held_at(step):
+                node = tenant.cluster.nodes[tenant.cluster.kill_the_leader() - 1]
+            tenant.end(expected)
+            tenant.cluster.start(node)
+            wait_for(f"{node.admin}/readyz", 60)
+
+
+def backups(tenant):
+    """Restores an incremental backup from the middle of a move, whose full backup has an earlier stay on the same shard."""
+    cluster = tenant.cluster
+    first, location = cluster.nodes[0], cluster.folder / "backups"
+    first.run("backup", "create", location)
+    tenant.move()
+    tenant.rename("Kei")
+    before = tenant.data(first)
+    with tenant.held_at("activated"):
+        first.run("backup", "create", location)
+    tenant.end()
+    node = Node(first.kaiwa, cluster.folder, 9)
+    node.run("restore", location, "--config", node.file, "--node", f"9=127.0.0.1:{node.cluster}")
+    with node.running():
+        wait_for(f"{node.admin}/readyz")
+        until("the restored cluster completes the move", lambda: node.ask("GET", f"{tenant.path}/move")["phase"] == "completed")
+        tenant.compare(before, node)
+
+
+def other_nodes(tenant):
+    """With three replicas on five nodes, some nodes gain the tenant and others lose it."""
+    cluster = tenant.cluster
+    first = cluster.nodes[0]
+    first.ask("PUT", "/v1/admin/cluster/replicas", {"replicas": 3})
+    for number in (4, 5):
+        node = Node(first.kaiwa, cluster.folder, number)
+        cluster.start(node)
+        cluster.nodes.append(node)
+        first.ask("POST", "/v1/admin/cluster/nodes", {"id": number, "address": f"127.0.0.1:{node.cluster}"})
+
+    def placed():
+        replicas = [one for node in cluster.nodes for one in node.ask("GET", "/v1/admin/cluster/status")["shards"] if one["shard"] and one["leader"] == node.number]
+        voters = {one["shard"]: set(one["voters"]) for one in replicas if len(one["voters"]) == 3 and not one["learners"]}
+        return len(voters) == 4 and all(sum(node.number in nodes for nodes in voters.values()) in (2, 3) for node in cluster.nodes) and voters
+
+    def holders():
+        return {node.number for node in cluster.nodes if any(path.is_file() for path in (cluster.folder / f"data-{node.number}/archive").rglob(f"{cluster.tenant}/**/*"))}
+
+    voters = until("the replicas are spread evenly", placed, 120)
+    source = cluster.shard
+    target = max(voters, key=lambda shard: len(voters[shard] - voters[source]))
+    print(f"  between nodes {voters[source]} and {voters[target]}", flush=True)
+    with tenant.unchanged():
+        with traffic(tenant):
+            for shard in (target, source, target):
+                tenant.move(shard)
+        until("only the target's nodes have the archive", lambda: holders() == voters[target], 120)
+
+
+def deletion(tenant):
+    tenant.call("DELETE", f"{tenant.chats['held']}/hold").require()
+    node = tenant.cluster.nodes[0]
+    with tenant.held_at("copied"):
+        finished = tenant.logged("a tenant move finished")
+        tenant.admin("DELETE", "?confirm=Shop")
+    until("the move ends", lambda: tenant.logged("a tenant move finished") > finished)
+    until("the source removes the tenant", lambda: tenant.logged("removed a deleted tenant's rows"))
+    assert not node.ask("GET", "/v1/admin/tenants")["tenants"] and not node.ask("GET", "/v1/admin/cluster/moves")["moves"]
+
+
+CASES = [there_and_back, under_load, failed_steps, kills, backups, other_nodes, deletion]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
+    parser.add_argument("--case", action="append", choices=[case.__name__ for case in CASES], help="run only these cases")
+    arguments = parser.parse_args()
+    tolerate_overload()
+    receiver = ThreadingHTTPServer(("127.0.0.1", 0), Receiver)
+    threading.Thread(target=receiver.serve_forever, daemon=True).start()
+    with tempfile.TemporaryDirectory() as folder, Cluster(arguments.kaiwa, Path(folder)).running(["web_chat", "custom"]) as cluster:
+        try:
+            cluster.nodes[0].run("cluster", "balance", "--disable")
+            cluster.load(MORE + SETTINGS.format(secret=SECRET, url=f"http://127.0.0.1:{receiver.server_port}"))
+            tenant = Tenant(cluster)
+            for case in CASES:
+                if not arguments.case or case.__name__ in arguments.case:
+                    print(case.__name__, flush=True)
+                    case(tenant)
+        except Exception:
+            print(*(cluster.folder / "nodes.log").read_text().splitlines()[-30:], sep="\n")
+            raise
+
+
+if __name__ == "__main__":
+    main()

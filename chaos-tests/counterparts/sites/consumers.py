@@ -1,0 +1,189 @@
+"""What clients, integrations and channels see of a promotion that loses the end of the log."""
+
+import base64
+import json
+import re
+import secrets
+import smtplib
+import time
+import urllib.request
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from cluster import AGENT, PICTURE, until
+from deployment import Customer, case, eventually
+from smtp_sink import Background, MailServer
+from wan import CLIENTS
+
+CHANNELS = """
+[[secret]]
+name = "hook"
+value = "whsec_{secret}"
+[[webhook]]
+name = "crm"
+url = "http://{host}:{hook}/"
+secrets = ["hook"]
+types = ["conversation.message"]
+[[channel]]
+name = "mail"
+channel = "email"
+[channel.email]
+address = "help@shop.example"
+name = "The shop"
+smtp = "smtp://{host}:{smtp}"
+"""
+
+
+class Selective:
+    """A mixin that drops the connections from the host `refused`, so that it keeps retrying. `attempts` counts them."""
+
+    host, refused, attempts = CLIENTS, None, 0
+
+    def verify_request(self, _, peer):
+        self.attempts += peer[0] == self.refused
+        return peer[0] != self.refused
+
+
+class Mail(Selective, MailServer):
+    pass
+
+
+class Receiver(Selective, Background, ThreadingHTTPServer):
+    def __init__(self):
+        self.events = []
+        super().__init__(EventHandler)
+
+
+class EventHandler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.server.events.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        self.send_response_only(204)
+        self.end_headers()
+
+
+def texts(link):
+    return [frame["content"]["body"]["text"] for frame in link.frames if frame["type"] == "entry" and frame["content"]["kind"] == "message"]
+
+
+@case(witness=False, size=1)
+def cursors_and_search(deployment):
+    """Reused sequence numbers hide nothing from a WebSocket client or a feed reader, and a rejoined node forgets what was lost."""
+    (east,), (west,) = deployment.east, deployment.west
+    customer, feed = Customer(deployment), f"/v1/admin/tenants/{deployment.tenant}/feed"
+    staff = deployment.token("agent", AGENT)
+
+    def finds(word):
+        return customer.conversation in json.dumps(eventually("a search", lambda: east.get(f"/v1/search?text={word}", staff)))
+
+    customer.say("kept")
+    kept = east.ask("GET", feed)
+    deployment.wait_replicated()
+    deployment.wan.cut("east")
+    customer.say("walrus")
+    eventually("the old site indexes the message", lambda: finds("walrus"))
+    lost = east.ask("GET", f"{feed}?after={kept['next']}")
+    with east.connect(customer.token) as link:
+        eventually("the transcript", lambda: texts(link) == ["kept", "walrus"])
+        seq = max(frame["seq"] for frame in link.frames if frame["type"] == "entry")
+        resume = {"conversations": {customer.conversation: seq}, "timeline": link.frames[0]["timeline"]}
+    # A clean stop makes the index durable.
+    east.process.terminate()
+    east.process.wait()
+    deployment.promote("west", "--confirm-down")
+    for text in ["pelican", "two", "three"]:
+        customer.say(text)
+
+    with west.connect(customer.token, resume=resume) as link:
+        eventually("the transcript", lambda: "three" in texts(link))
+        assert texts(link) == ["kept", "pelican", "two", "three"] and link.frames[0]["timeline"] == 1, link.frames
+    refusal = west.call("GET", f"{feed}?after={lost['next']}")
+    assert refusal.status == 410, refusal
+    new = west.ask("GET", f"{feed}?after={re.search('resume after `(.*)`', refusal.json['detail'])[1]}")["events"]
+    assert "pelican" in json.dumps(new) and '"kept"' not in json.dumps(new), new
+    assert not {event["id"] for event in new} & {event["id"] for event in lost["events"]}
+    assert new[0] in west.ask("GET", f"{feed}?after={kept['next']}")["events"]
+    assert west.ask("GET", feed)["events"][: len(kept["events"])] == kept["events"]
+
+    deployment.rejoin("west")
+    eventually("the rejoined node indexes the new message", lambda: finds("pelican"))
+    assert not finds("walrus")
+    assert new[0] in east.ask("GET", feed)["events"]
+
+
+@case(size=1)
+def channels_follow(deployment):
+    """An isolated site stops calling webhooks and sending or accepting email. The new site takes over."""
+    (east,), (west,) = deployment.east, deployment.west
+    hook, mail, staff = Receiver(), Mail(), deployment.token("agent", AGENT)
+    deployment.load(CHANNELS.format(host=CLIENTS, hook=hook.port, smtp=mail.port, secret=base64.b64encode(secrets.token_bytes(32)).decode()))
+
+    def deliver(node, text):
+        headers = f"From: ann@example.org\r\nTo: help@shop.example\r\nSubject: {text}\r\nMessage-ID: <{text}@example.org>\r\n"
+        with smtplib.LMTP(node.host, node.lmtp, "mx.example") as lmtp:
+            try:
+                lmtp.sendmail("ann@example.org", "help@shop.example", f"{headers}\r\n{text}\r\n")
+            except smtplib.SMTPRecipientsRefused as refusal:
+                return refusal.recipients["help@shop.example"][0]
+            except smtplib.SMTPResponseException as refusal:
+                return refusal.smtp_code
+        return 250
+
+    def assigned():
+        east.call("POST", "/v1/me/sign-in", staff, {})
+        return [one["conversation"] for one in east.get("/v1/me", staff).get("conversations", []) if one["phase"] == "assigned"]
+
+    eventually("the standby accepts email too", lambda: deliver(west, "question") == 250)
+    path = f"/v1/conversations/{eventually('the assignment', assigned)[0]}/messages"
+    eventually("the webhook works", lambda: hook.events)
+    link = deployment.enter_context(east.connect(staff))
+    hook.refused = mail.refused = east.host
+    east.call("POST", path, staff, {"body": {"text": "pending reply"}}).require()
+    eventually("the old site tries to send", lambda: hook.attempts and mail.attempts)
+    deployment.wait_replicated()
+    deployment.wan.cut("east")
+    deployment.promote("west")
+    attempts, promoted = (hook.attempts, mail.attempts), time.monotonic()
+
+    assert 400 <= deliver(east, "another") < 500, "the mail server must retry, not bounce"
+    eventually("the new site accepts the email", lambda: deliver(west, "another") == 250)
+    eventually("the client is sent to the new site", lambda: any(frame["type"] == "drain" and west.host in frame["url"] for frame in link.frames))
+    eventually("the new site calls the webhook", lambda: "pending reply" in "".join(hook.events))
+    # An email that the log lists as in flight may have been sent, so it is reported instead of repeated.
+    eventually("the reply is sent or reported", lambda: mail.emails or "undelivered" in json.dumps(west.get(path.replace("messages", "entries"), staff)))
+    west.call("POST", path, staff, {"body": {"text": "new reply"}}).require()
+    eventually("the new site sends email", lambda: "new reply" in mail.text_to("ann@example.org"))
+    # Longer than the backoff of both senders at this point.
+    time.sleep(max(0, promoted + 40 - time.monotonic()))
+    assert (hook.attempts, mail.attempts) == attempts
+
+    deployment.wan.heal()
+    eventually("the old site is fenced", lambda: east.sites()["role"] == "fenced")
+    east.kill()
+    deployment.repair()
+    assert 400 <= deliver(east, "third") < 500, "a fenced node without metadata must not bounce email"
+    assert east.call("GET", "/v1/me", staff).status == 503, "a fenced node must not sign users out"
+
+
+@case(witness=False, size=1)
+def archive_and_files(deployment):
+    """A conversation that was archived just before the disaster, and its attachment, are at the standby."""
+    (east,), (west,) = deployment.east, deployment.west
+    customer = Customer(deployment)
+    customer.say()
+    customer.post(f"{customer.path}/files?name=dot.png", PICTURE)
+    customer.post(f"{customer.path}/close", {})
+
+    def objects(node):
+        return {path.name for path in (deployment.folder / f"data-{node.number}/archive").rglob("*") if path.is_file()}
+
+    # A conversation can be sealed a minute after it closes.
+    until("the conversation is sealed", lambda: time.sleep(3) or east.run("archive", "seal") and objects(east), 180)
+    assert objects(west) == objects(east)
+    deployment.wait_replicated()
+    deployment.kill("east")
+    deployment.promote("west", "--confirm-down")
+    customer.audit([west])
+    (file,) = [entry["content"]["file"] for entry in west.get(f"{customer.path}/entries", customer.token)["entries"] if entry["content"]["kind"] == "file"]
+    link = west.call("GET", f"/v1/files/{file}/link", customer.token)["url"]
+    assert urllib.request.urlopen(f"http://{west.host}:{west.api}{link}").read() == PICTURE
+    deployment.rejoin("west")
+    eventually("the rejoined node has the archive", lambda: objects(east) == objects(west))

@@ -1,0 +1,113 @@
+"""The loss of the active site."""
+
+import os
+import re
+import subprocess
+import textwrap
+import time
+
+from deployment import Customer, SiteNode, case, eventually, note
+from node import ROOT, wait_for
+
+RUNBOOK = ROOT / "docs/operators/site-failover.md"
+
+
+def follow(heading, node, may_fail=(), **variables):
+    """Runs the commands of one section of the runbook against `node`."""
+    section = RUNBOOK.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    commands = [line.strip() for block in re.findall(r"```sh\n(.*?)\n *```", section, re.DOTALL) for line in block.splitlines()]
+    assert commands, heading
+    environment = node.environment | {"PATH": f"{node.kaiwa.parent}:{os.environ['PATH']}"} | variables
+    for command in commands:
+        done = subprocess.run(command, shell=True, env=environment, cwd=node.folder, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        print(textwrap.indent(f"$ {command}\n{done.stdout}", "      | "), flush=True)
+        assert done.returncode == 0 or command in may_fail, command
+
+
+@case()
+def drill(deployment):
+    """The runbook's commands alone recover from the loss of a site, bring it back and return to it."""
+    customers, west = [Customer(deployment).start() for _ in range(4)], deployment.west[0]
+    deployment.wan.cut("east")
+    disaster = time.time()
+    deployment.kill("east")
+    dead = time.time() + 1
+    follow("Assess", west, may_fail=["kaiwa site status"])
+    follow("Promote the standby", west)
+    point = deployment.recovery_point(west.sites()["last_promotion"])
+    for customer in customers:
+        customer.wait_for_acks()
+    recovered = min(ack.acknowledged for customer in customers for ack in customer.ledger if ack.acknowledged > dead)
+    total = sum(ack.acknowledged < dead for customer in customers for ack in customer.ledger)
+    lost = [ack for customer in customers for ack in customer.audit(deployment.west, (point, dead))]
+    follow("After the promotion", west, may_fail=["kaiwa archive status"], NEW_BACKUP_LOCATION="backup")
+    deployment.repair()
+    eventually("the old site is fenced", lambda: [node["role"] for node in west.sites()["nodes"]].count("fenced") == 3)
+    follow("Rejoin the old site", west)
+    follow("Switch back", west)
+    deployment.wait_healthy("east")
+    for customer in customers:
+        customer.wait_for_acks()
+        customer.audit(deployment.nodes)
+    note(f"recovery point {(disaster - point) * 1000:.0f} ms, recovery time {recovered - disaster:.1f} s, {len(lost)} of {total} acknowledged messages lost")
+
+
+@case()
+def witness_stops_a_running_site(deployment):
+    """A site that reaches the witness and its clients, but not the standby, stops before the standby serves. Restarts do not revive it."""
+    old, new = Customer(deployment, deployment.east).start(), Customer(deployment, deployment.west).start()
+    deployment.wan.cut("east", "west")
+    old.wait_for_acks(30)
+    stalled = len(new.ledger)
+    point = deployment.promote("west")
+    new.wait_for_acks()
+    deployment.kill("east")
+    deployment.witness.kill()
+    for node in deployment.processes:
+        node.start()
+    for node in deployment.east:
+        wait_for(f"{node.admin}/livez")
+    new.wait_for_acks(60)
+    assert not any(node.get("/readyz") or node.get(old.path, old.token) for node in deployment.east)
+    report = deployment.west[0].sites()["last_promotion"]
+    assert report["witnessed"] and any(shard["known_lost_entries"] for shard in report["shards"]), report
+    last, first = old.ledger[-1].acknowledged, new.ledger[stalled].acknowledged
+    assert last < first, "both sites acknowledged messages"
+    lost = old.audit(deployment.west, (point, first))
+    assert len(lost) >= 29
+    note(f"the old site stopped {first - last:.1f} s before the new one began, and {len(lost)} messages were lost")
+    deployment.rejoin("west")
+    for customer in (old, new):
+        customer.wait_for_acks()
+        customer.audit(deployment.nodes)
+
+
+@case(witness=False)
+def fenced_on_first_contact(deployment):
+    """Without a witness, a promotion needs a confirmation. The old site is fenced on contact, and its writes can be salvaged."""
+    old, new = Customer(deployment, deployment.east), Customer(deployment, deployment.west).start()
+    deployment.wan.cut("east")
+    assert "site_not_confirmed_down" in deployment.west[0].attempt("site", "promote", "--accept-data-loss")
+    point = deployment.promote("west", "--confirm-down")
+    old.say("written after a false confirmation")
+    deployment.wan.heal()
+    eventually("the old site is fenced", lambda: all(node.sites()["role"] == "fenced" for node in deployment.east))
+    deployment.wan.cut("east")
+    deployment.kill("east")
+    for node in deployment.east:
+        node.start()
+        assert eventually("the node restarts", node.sites)["role"] == "fenced"
+    assert "site_fenced" in deployment.east[0].attempt("site", "promote", "--accept-data-loss", "--confirm-down")
+    deployment.rejoin("west")
+    assert len(old.audit(deployment.nodes, (point, time.time()))) == 1
+    new.wait_for_acks()
+    new.audit(deployment.nodes)
+
+    (diverged,) = deployment.east[0].sites()["diverged_directories"]
+    deployment.wan.cut("third")
+    salvage = SiteNode(deployment, 1, "third")
+    salvage.environment["KAIWA_NODE__DATA_DIR"] = diverged
+    follow("Salvage lost writes", salvage, SALVAGE_CONFIG=str(salvage.file))
+    deployment.callback(salvage.kill)
+    salvage.start()
+    assert old.transcript(salvage) == ["written after a false confirmation"]

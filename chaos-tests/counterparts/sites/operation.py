@@ -1,0 +1,73 @@
+"""Normal operation, planned switchovers, and outages that need no promotion."""
+
+import statistics
+import time
+
+from deployment import LEASE_S, Customer, case, eventually, note
+from wan import ROUND_TRIP_S
+
+
+def latencies(deployment, node):
+    customer = Customer(deployment, [node])
+    for _ in range(40):
+        customer.say()
+        time.sleep(0.05)
+    times = [ack.acknowledged - ack.sent for ack in customer.ledger]
+    note(f"acknowledgment through {node.site}: fastest {min(times) * 1000:.0f} ms, median {statistics.median(times) * 1000:.0f} ms")
+    return times
+
+
+@case()
+def commits_stay_local(deployment):
+    """The active site commits without the standby or without the witness, and reports the lag."""
+    east = deployment.east[0]
+    assert min(latencies(deployment, east)) < ROUND_TRIP_S <= min(latencies(deployment, deployment.west[0]))
+    customer = Customer(deployment, deployment.east).start()
+    deployment.wan.cut("west")
+    eventually("the lag outgrows a lease", lambda: any(shard["lag_ms"] > 1500 * LEASE_S for shard in east.sites()["shards"]))
+    customer.wait_for_acks()
+    assert "node 4 is unreachable" in east.attempt("site", "status")
+    deployment.wan.heal()
+    deployment.wait_healthy()
+    deployment.witness.kill()
+    time.sleep(1.5 * LEASE_S)
+    customer.wait_for_acks()
+    assert "witness is unreachable" in east.attempt("site", "status")
+    deployment.wan.cut("west")
+    eventually("a site without both stops", lambda: not any(node.sites()["serving"] for node in deployment.east))
+    deployment.repair()
+    customer.wait_for_acks()
+    customer.audit(deployment.nodes)
+
+
+@case()
+def switchover(deployment):
+    """A switchover and the way back lose nothing, and clients are sent to the active site."""
+    customers = [Customer(deployment).start() for _ in range(3)]
+    assert "site_available" in deployment.west[0].attempt("site", "promote", "--accept-data-loss", "--confirm-down")
+    assert "no node at site" in deployment.west[0].attempt("site", "switchover", "north")
+    for old, new in [(deployment.east, deployment.west), (deployment.west, deployment.east)]:
+        with old[0].connect(customers[0].token) as link:
+            assert len(link.frames[0]["nodes"]) == len(deployment.nodes)
+            began = time.time()
+            old[0].run("site", "switchover", new[0].site)
+            took = time.time() - began
+            deployment.wait_healthy(new[0].site)
+            urls = eventually("a `drain` frame", lambda: [frame["url"] for frame in link.frames if frame["type"] == "drain"])
+            assert new[0].host in urls[0], urls
+        for customer in customers:
+            customer.wait_for_acks()
+            customer.audit(deployment.nodes)
+        note(f"to {new[0].site} in {took:.1f} s, slowest acknowledgment {max(customer.longest_pause(began) for customer in customers):.1f} s")
+
+
+@case(witness=False, stretched=True)
+def three_sites_lose_nothing(deployment):
+    """With a voter at each of three sites, commits take a round trip, and any site can be lost without an operator."""
+    deployment.east[0].insist("cluster", "transfer-leader", str(deployment.shard), "1")
+    assert min(latencies(deployment, deployment.east[0])) >= ROUND_TRIP_S
+    customer = Customer(deployment).start()
+    deployment.wan.cut("east")
+    deployment.kill("east")
+    customer.wait_for_acks()
+    customer.audit(deployment.nodes[1:])

@@ -128,6 +128,51 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaleadersunbalanced
       - { eval_time: 85m, alertname: KaiwaLeadersUnbalanced }
 
+  - name: a long tenant move fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_tenant_move_age_seconds{instance="a"}', values: '0+60x40 0x9' }
+    alert_rule_test:
+      - { eval_time: 25m, alertname: KaiwaTenantMoveStuck }
+      - eval_time: 35m
+        alertname: KaiwaTenantMoveStuck
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: A tenant move has been running for 30 minutes
+              runbook: docs/operators/runbooks.md#kaiwatenantmovestuck
+      - { eval_time: 45m, alertname: KaiwaTenantMoveStuck }
+
+  - name: a shard that stays pending fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_shards_pending{instance="a"}', values: '2x1 0x2 2x19 0x9' }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: KaiwaShardsPending }
+      - eval_time: 20m
+        alertname: KaiwaShardsPending
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: New shards have not become ready for 10 minutes
+              runbook: docs/operators/runbooks.md#kaiwashardspending
+      - { eval_time: 30m, alertname: KaiwaShardsPending }
+
+  - name: lasting throttling fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_tenant_throttle_limit{instance="a", tenant="shop"}', values: '500x9 stale' }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: KaiwaTenantThrottled }
+      - eval_time: 8m
+        alertname: KaiwaTenantThrottled
+        exp_alerts:
+          - exp_labels: { tenant: shop, severity: ticket }
+            exp_annotations:
+              summary: Tenant shop has been throttled for 5 minutes
+              runbook: docs/operators/runbooks.md#kaiwatenantthrottled
+      - { eval_time: 12m, alertname: KaiwaTenantThrottled }
+
   - name: repeated worker failures fire an alert, but a single restart does not
     interval: 1m
     input_series:
@@ -527,6 +572,40 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaindexerrors
       - { eval_time: 60m, alertname: KaiwaIndexErrors }
 
+  - name: an outage of the log archive fires an alert, and its gap fires another until the next backup
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_log_archive_lag_seconds{job="kaiwa",shard="1"}', values: '10+60x29 10x60' }
+      - { series: 'kaiwa_log_archive_last_gap_timestamp_seconds{job="kaiwa",shard="1"}', values: '0x29 1800x60' }
+      - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="kaiwa",outcome="ok"}', values: '1x49 3000x40' }
+      - { series: 'kaiwa_log_archive_unpreserved_objects_total{job="kaiwa"}', values: '0x69 1x20' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaLogArchiveLagHigh }
+      - eval_time: 20m
+        alertname: KaiwaLogArchiveLagHigh
+        exp_alerts:
+          - exp_labels: { job: kaiwa, severity: ticket }
+            exp_annotations:
+              summary: The archived log is more than 10 minutes behind
+              runbook: docs/operators/runbooks.md#kaiwalogarchivelaghigh
+      - { eval_time: 35m, alertname: KaiwaLogArchiveLagHigh }
+      - { eval_time: 20m, alertname: KaiwaLogArchiveGap }
+      - eval_time: 40m
+        alertname: KaiwaLogArchiveGap
+        exp_alerts:
+          - exp_labels: { job: kaiwa, severity: ticket }
+            exp_annotations:
+              summary: The backup location lacks data for point-in-time restore
+              runbook: docs/operators/runbooks.md#kaiwalogarchivegap
+      - { eval_time: 55m, alertname: KaiwaLogArchiveGap }
+      - eval_time: 80m
+        alertname: KaiwaLogArchiveGap
+        exp_alerts:
+          - exp_labels: { job: kaiwa, severity: ticket }
+            exp_annotations:
+              summary: The backup location lacks data for point-in-time restore
+              runbook: docs/operators/runbooks.md#kaiwalogarchivegap
+
   - name: an overdue export fires an alert, but the regular interval does not
     interval: 1m
     input_series:
@@ -707,3 +786,59 @@ tests:
             exp_annotations:
               summary: The embedding model is unavailable on a
               runbook: docs/operators/runbooks.md#kaiwaembeddingmodeldown
+
+  - name: KaiwaStandbyLagHigh fires only if its condition lasts
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_site_replication_lag_seconds{shard="1"}', values: '0+60x10' }
+      - { series: 'kaiwa_site_replication_lag_seconds{shard="2"}', values: '0 45 0x8' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KaiwaStandbyLagHigh
+        exp_alerts:
+          - exp_labels: { shard: '1', severity: page }
+            exp_annotations:
+              summary: The standby site is behind on shard 1
+              runbook: docs/operators/runbooks.md#kaiwastandbylaghigh
+
+  - name: KaiwaWitnessUnreachable fires only if its condition lasts
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_site_witness_reachable{instance="a"}', values: '0x10' }
+      - { series: 'kaiwa_site_witness_reachable{instance="b"}', values: '1x5 0x4' }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: KaiwaWitnessUnreachable
+        exp_alerts:
+          - exp_labels: { instance: 'a', severity: ticket }
+            exp_annotations:
+              summary: a cannot reach the witness
+              runbook: docs/operators/runbooks.md#kaiwawitnessunreachable
+
+  - name: KaiwaSiteNotServing fires only if its condition lasts
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_site_serving{instance="a"}', values: '0x10' }
+      - { series: 'kaiwa_site_serving{instance="b"}', values: '1x4 0 1x4' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KaiwaSiteNotServing
+        exp_alerts:
+          - exp_labels: { instance: 'a', severity: page }
+            exp_annotations:
+              summary: a is fenced, is being promoted or has no lease
+              runbook: docs/operators/runbooks.md#kaiwasitenotserving
+
+  - name: KaiwaDivergedDataKept fires only if its condition lasts
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_site_diverged_directories{instance="a"}', values: '1x800' }
+      - { series: 'kaiwa_site_diverged_directories{instance="b"}', values: '1x60 0x740' }
+    alert_rule_test:
+      - eval_time: 13h
+        alertname: KaiwaDivergedDataKept
+        exp_alerts:
+          - exp_labels: { instance: 'a', severity: ticket }
+            exp_annotations:
+              summary: a still has its data from before a rejoin
+              runbook: docs/operators/runbooks.md#kaiwadivergeddatakept

@@ -34,8 +34,36 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has been draining for an hour'
           runbook: docs/operators/runbooks.md#kaiwanodeleftdraining
+      - alert: KaiwaStandbyLagHigh
+        expr: 'max by (shard) (kaiwa_site_replication_lag_seconds) > 30'
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: 'The standby site is behind on shard {{ $labels.shard }}'
+          runbook: docs/operators/runbooks.md#kaiwastandbylaghigh
+      - alert: KaiwaWitnessUnreachable
+        expr: 'kaiwa_site_witness_reachable == 0'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach the witness'
+          runbook: docs/operators/runbooks.md#kaiwawitnessunreachable
+      - alert: KaiwaSiteNotServing
+        expr: 'kaiwa_site_serving == 0'
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} is fenced, is being promoted or has no lease'
+          runbook: docs/operators/runbooks.md#kaiwasitenotserving
+      - alert: KaiwaDivergedDataKept
+        expr: 'kaiwa_site_diverged_directories > 0'
+        for: 12h
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} still has its data from before a rejoin'
+          runbook: docs/operators/runbooks.md#kaiwadivergeddatakept
       - alert: KaiwaReplicaClosed
-        expr: 'kaiwa_raft_closed_replicas > 0'
+        expr: 'kaiwa_raft_closed_replicas{reason!~"fenced|promoting"} > 0'
         for: 1m
         labels: { severity: page }
         annotations:
@@ -61,6 +89,27 @@ groups:
         annotations:
           summary: 'Shard leaders have been unbalanced for an hour'
           runbook: docs/operators/runbooks.md#kaiwaleadersunbalanced
+      - alert: KaiwaTenantMoveStuck
+        expr: 'max(kaiwa_tenant_move_age_seconds) > 1800'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A tenant move has been running for 30 minutes'
+          runbook: docs/operators/runbooks.md#kaiwatenantmovestuck
+      - alert: KaiwaShardsPending
+        expr: 'max(kaiwa_shards_pending) > 0'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'New shards have not become ready for 10 minutes'
+          runbook: docs/operators/runbooks.md#kaiwashardspending
+      - alert: KaiwaTenantThrottled
+        expr: 'max by (tenant) (kaiwa_tenant_throttle_limit) > 0'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Tenant {{ $labels.tenant }} has been throttled for 5 minutes'
+          runbook: docs/operators/runbooks.md#kaiwatenantthrottled
       - alert: KaiwaReplicationLagHigh
         expr: 'kaiwa_raft_replication_lag_entries > 10000'
         for: 5m
@@ -378,6 +427,26 @@ groups:
         annotations:
           summary: 'The last backup failed, or none has succeeded for 26 hours'
           runbook: docs/operators/runbooks.md#kaiwabackupfailing
+      - alert: KaiwaLogArchiveLagHigh
+        expr: 'max by (job) (kaiwa_log_archive_lag_seconds) > 600'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The archived log is more than 10 minutes behind'
+          runbook: docs/operators/runbooks.md#kaiwalogarchivelaghigh
+      - alert: KaiwaLogArchiveGap
+        expr: >-
+          (
+            max by (job) (kaiwa_log_archive_last_gap_timestamp_seconds) > 0
+            unless max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="ok"})
+              > max by (job) (kaiwa_log_archive_last_gap_timestamp_seconds)
+          )
+          or sum by (job) (increase(kaiwa_log_archive_unpreserved_objects_total[1h])) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The backup location lacks data for point-in-time restore'
+          runbook: docs/operators/runbooks.md#kaiwalogarchivegap
       - alert: KaiwaAutomationFailing
         expr: >-
           sum by (tenant) (increase(kaiwa_automation_runs_total{outcome="failed"}[15m])) > 10

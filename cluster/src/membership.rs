@@ -209,6 +209,11 @@ impl Replica {
 
     async fn transfer(&self, node: NodeId, to: NodeId) -> ChangeResponse {
         if to == node {
+            // The voters grant no lease until they hear from the winner, so one slow flush can still undo the election.
+            let term = self.leadership.borrow().term;
+            if self.mark.borrow().term != term {
+                return ChangeResponse::Failed(format!("node {to} was elected, but has not applied its first entry"));
+            }
             return ChangeResponse::Done;
         }
         if !self.member_sets().1.contains(&to.0) {

@@ -947,7 +947,7 @@ impl Shards {
         Ok(())
     }
 
-    /// Transfers the leadership of a shard to the voter `to`.
+    /// Transfers the leadership of a shard to the voter `to`, and waits until `to` has committed an entry as the leader.
     ///
     /// # Errors
     ///

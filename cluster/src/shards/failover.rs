@@ -49,6 +49,12 @@ impl Peers {
         let before = self.incarnations.lock().insert(peer, incarnation);
         before.is_some_and(|before| before != incarnation)
     }
+
+    /// Forgets a process whose exit is known. Reconnecting to its successor can take a second, and must not report the
+    /// exit again, because the successor may be the leader by then.
+    fn forget(&self, peer: NodeId) {
+        self.incarnations.lock().remove(&peer);
+    }
 }
 
 /// Watches peer connection events and starts a failover when a leader's process is gone. Runs until `stop` is canceled.
@@ -78,7 +84,10 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
                     }
                 });
             }
-            Ok(LinkEvent::Refused { peer }) => leader_is_gone(&inner, peer),
+            Ok(LinkEvent::Refused { peer }) => {
+                peers.forget(peer);
+                leader_is_gone(&inner, peer);
+            }
             Ok(LinkEvent::Up { peer, incarnation, .. }) => {
                 if peers.is_new(peer, incarnation) {
                     leader_is_gone(&inner, peer);

@@ -12,13 +12,6 @@ pub const BATCH_MAX_BYTES: usize = 256 << 10;
 /// The array's length is the maximum number of batches in flight. Waiting for larger batches saves work, because every
 /// batch costs one log entry, two appends and three flushes regardless of its size.
 pub const BATCH_MIN_COMMANDS: [usize; 8] = [1, 4, 32, 64, 128, 128, 256, 256];
-/// Minimum time from a batch of several commands to the next batch, unless that one has [`BATCH_PACED_COMMANDS`] or
-/// [`BATCH_PACED_BYTES`]. The timer rounds it up by at most a millisecond.
-pub const BATCH_INTERVAL: Duration = Duration::from_millis(5);
-/// The number of queued commands that are proposed without waiting for [`BATCH_INTERVAL`].
-pub const BATCH_PACED_COMMANDS: usize = 32;
-/// The size of the queued commands that are proposed without waiting for [`BATCH_INTERVAL`], in bytes.
-pub const BATCH_PACED_BYTES: usize = 64 << 10;
 /// Maximum number of commands queued on a shard's leader. Further commands are rejected as overloaded.
 pub const PROPOSER_QUEUE: usize = 16_384;
 /// The share of a leader's command queue ([`PROPOSER_QUEUE`]) that is reserved for routing decisions and timers, in

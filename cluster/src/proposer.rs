@@ -1,9 +1,7 @@
 //! Collects a shard's commands into batches. Each batch becomes one log entry with one timestamp.
 //!
-//! - An idle shard proposes a command immediately. While batches are in flight, commands accumulate, so that small
-//!   batches do not flood the log.
-//! - After a batch of several commands, a small batch waits for [`BATCH_INTERVAL`], because a log entry costs far more
-//!   than a command. Like PostgreSQL's `commit_delay` with `commit_siblings`, this never delays a lone writer.
+//! - A command is proposed immediately if no batch is in flight. Otherwise commands accumulate, so that small batches
+//!   do not flood the log.
 //! - Routing decisions and timers have priority, but leave half of each batch to waiting clients.
 //! - Client groups are served round-robin, so none can starve another.
 //! - The queue is bounded, and a rejected caller receives a retry delay.
@@ -23,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::ShardClock;
 use crate::limits::{
-    BATCH_INTERVAL, BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_MIN_COMMANDS, BATCH_PACED_BYTES, BATCH_PACED_COMMANDS,
-    COMMAND_MAX_BYTES, PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES, PROPOSER_RESERVED,
+    BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_MIN_COMMANDS, COMMAND_MAX_BYTES, PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES,
+    PROPOSER_RESERVED,
 };
 use crate::raft::Raft;
 use crate::raft::entry::CommandBatch;
@@ -107,20 +105,9 @@ struct Queues {
     commands: usize,
     bytes: usize,
     closed: bool,
-    /// The number of batches in flight when the proposer last looked at the queue.
-    in_flight: usize,
-    /// When the wait for a larger batch ends. Only the proposer clears it, so its timer runs for as long as this is set.
-    paced_until: Option<Instant>,
 }
 
 impl Queues {
-    /// Returns whether enough commands are queued to propose another batch.
-    fn is_ready(&self) -> bool {
-        let is_large = self.commands >= BATCH_PACED_COMMANDS || self.bytes >= BATCH_PACED_BYTES;
-        let least = BATCH_MIN_COMMANDS.get(self.in_flight);
-        least.is_some_and(|&least| self.commands >= least) && (is_large || self.paced_until.is_none())
-    }
-
     fn push(&mut self, group: u64, lane: Lane, waiting: Waiting) {
         self.commands += 1;
         self.bytes += waiting.command.len();
@@ -184,7 +171,6 @@ impl Queues {
             bytes += waiting.command.len();
             batch.push(waiting);
         }
-        self.paced_until = (batch.len() > 1).then(|| now + BATCH_INTERVAL);
         batch
     }
 
@@ -237,12 +223,8 @@ impl Proposer {
                 answer,
             };
             queues.push(group, lane, waiting);
-            let is_ready = queues.is_ready();
             drop(queues);
-            // Otherwise the proposer wakes when a batch completes or its timer expires.
-            if is_ready {
-                self.arrived.notify_one();
-            }
+            self.arrived.notify_one();
             return;
         };
         drop(queues);
@@ -285,7 +267,7 @@ impl Proposer {
                 biased;
                 () = stop.cancelled() => break,
                 Some(_) = in_flight.next() => {}
-                () = self.wait_for_commands() => {}
+                () = self.arrived.notified(), if in_flight.len() < BATCH_MIN_COMMANDS.len() => yield_now().await,
             }
         }
         self.queues.lock().closed = true;
@@ -295,22 +277,9 @@ impl Proposer {
 
     /// Returns whether enough commands are queued to propose another batch while `in_flight` batches are pending.
     fn may_propose(&self, in_flight: usize) -> bool {
-        let mut queues = self.queues.lock();
-        queues.in_flight = in_flight;
-        queues.paced_until.take_if(|until| *until <= Instant::now());
-        queues.is_ready()
-    }
-
-    /// Waits until [`Self::may_propose`] may have become true for the same number of batches in flight.
-    async fn wait_for_commands(&self) {
-        let paced_until = self.queues.lock().paced_until;
-        match paced_until {
-            Some(until) => _ = tokio::time::timeout_at(until, self.arrived.notified()).await,
-            None => {
-                self.arrived.notified().await;
-                yield_now().await;
-            }
-        }
+        BATCH_MIN_COMMANDS
+            .get(in_flight)
+            .is_some_and(|&least| self.pending() >= least)
     }
 }
 
@@ -383,15 +352,13 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     type Answers = Vec<oneshot::Receiver<ProposeResponse>>;
 
     fn filled(commands: &[(u64, Lane, &'static [u8])]) -> (Proposer, Answers) {
         let proposer = Proposer::new(ShardId(1));
-        let later = Instant::now() + Duration::from_secs(60);
+        let later = Instant::now() + std::time::Duration::from_secs(60);
         let offer = |&(group, lane, bytes): &(u64, Lane, &'static [u8])| offer(&proposer, group, lane, bytes, later);
         let answers = commands.iter().map(offer).collect();
         (proposer, answers)
@@ -449,7 +416,7 @@ mod tests {
     async fn full_client_queue_still_accepts_decisions() {
         let commands = vec![(1, Lane::Client, &b"c"[..]); PROPOSER_QUEUE - PROPOSER_RESERVED];
         let (proposer, _answers) = filled(&commands);
-        let later = Instant::now() + Duration::from_secs(60);
+        let later = Instant::now() + std::time::Duration::from_secs(60);
         let refused = |lane| offer(&proposer, 2, lane, b"x", later).try_recv().ok();
         let overloaded = Some(ProposeResponse::Overloaded { retry_after_ms: 100 });
         assert_eq!(refused(Lane::Client), overloaded);
@@ -477,71 +444,13 @@ mod tests {
         assert!(!Proposer::new(ShardId(1)).may_propose(0), "the queue is empty");
     }
 
-    /// Offers `count` commands that are `gap` apart to a log that commits at once. Returns the size of each batch, and
-    /// the time from the last command to the last batch.
-    async fn batches_of(proposer: &Proposer, count: usize, gap: Duration) -> (Vec<usize>, Duration) {
-        let total = proposer.pending() + count;
-        let later = Instant::now() + Duration::from_secs(60);
-        let offering = async {
-            for _ in 0..count {
-                tokio::time::sleep(gap).await;
-                drop(offer(proposer, 1, Lane::Client, b"c", later));
-            }
-            Instant::now()
-        };
-        let proposing = async {
-            let mut sizes = Vec::new();
-            while sizes.iter().sum::<usize>() < total {
-                match proposer.may_propose(0) {
-                    true => sizes.push(batch(proposer).len()),
-                    false => proposer.wait_for_commands().await,
-                }
-            }
-            sizes
-        };
-        let (offered, sizes) = tokio::join!(offering, tokio::time::timeout_at(later, proposing));
-        (sizes.expect("no command is left in the queue"), offered.elapsed())
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn concurrent_commands_share_log_entries() {
-        let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 2]);
-        let (sizes, delay) = batches_of(&proposer, 1_001, Duration::from_millis(1)).await;
-        assert!(sizes.len() <= 205, "{} entries in a second", sizes.len());
-        assert!(delay <= BATCH_INTERVAL, "{delay:?}");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn lone_writer_is_not_paced() {
-        let proposer = Proposer::new(ShardId(1));
-        let (sizes, delay) = batches_of(&proposer, 20, Duration::from_millis(1)).await;
-        assert_eq!((sizes, delay), (vec![1; 20], Duration::ZERO));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn large_batch_is_not_paced() {
-        let half: &'static [u8] = &[7; BATCH_PACED_BYTES / 2];
-        for (count, command) in [(BATCH_PACED_COMMANDS, &b"c"[..]), (2, half)] {
-            let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 2]);
-            proposer.wait_for_commands().await;
-            assert_eq!(batch(&proposer).len(), 2);
-            let start = Instant::now();
-            for _ in 0..count {
-                assert!(!proposer.may_propose(0));
-                drop(offer(&proposer, 1, Lane::Client, command, start + 2 * BATCH_INTERVAL));
-            }
-            proposer.wait_for_commands().await;
-            assert!(proposer.may_propose(0) && start.elapsed().is_zero());
-        }
-    }
-
     #[tokio::test]
     async fn batch_and_command_size_limits_are_enforced() {
         let big: &'static [u8] = &[7; COMMAND_MAX_BYTES];
         let (proposer, _answers) = filled(&[(1, Lane::Client, big), (1, Lane::Client, big), (1, Lane::Client, big)]);
         let first: usize = batch(&proposer).iter().map(Bytes::len).sum();
         assert!(first <= BATCH_MAX_BYTES);
-        let later = Instant::now() + Duration::from_secs(60);
+        let later = Instant::now() + std::time::Duration::from_secs(60);
         let too_large: &'static [u8] = &[0; COMMAND_MAX_BYTES + 1];
         let refused = offer(&proposer, 2, Lane::Client, too_large, later).await;
         assert_eq!(refused, Ok(ProposeResponse::TooLarge));

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Floods a shard from one tenant, and checks that it is throttled, isolated on a new shard and then released. Prints the
-latency of its neighbors in each phase. They connect to a different node than the flood does.
+"""Floods a shard from one tenant, and checks that it is throttled, isolated on a new shard, and released once it has nobody
+to slow down. Prints the latency of its neighbors in each phase. They connect to a different node than the flood does.
 
     cargo xtask suite ops flood
 """
 
+import multiprocessing
 import time
 
 from cluster import until
@@ -12,17 +13,28 @@ from tenant_load import Customer, argument_parser, create_tenant, plan, running,
 
 FLOODERS = 64
 # The time for the queues of one phase to drain before the next is measured.
-SETTLE_S = 5
+SETTLE_S = 2
 
 
-def measure(phase, neighbors, flooders, seconds):
+def flood(nodes, tokens, floor, start, stop, acknowledged):
+    """Runs in its own process, so that the neighbors' clients do not wait for its interpreter lock."""
+    start.wait()
+    flooders = [Customer(nodes, token) for token in tokens]
+    while not stop.wait(0.2):
+        acknowledged.value = sum(len(one.acks) for one in flooders)
+    print("flood:", stop_and_verify(flooders), flush=True)
+    # A command is rejected only if more than a second's worth is waiting.
+    assert floor * 2 > FLOODERS or any(one.errors["tenant_throttled"] for one in flooders)
+
+
+def measure(phase, neighbors, acknowledged, seconds):
     time.sleep(SETTLE_S)
-    start = time.monotonic()
+    start, before = time.monotonic(), acknowledged.value
     time.sleep(seconds)
     latencies = sorted(latency * 1000 for one in neighbors for at, latency in list(one.acks) if at >= start)
-    flood = sum(at >= start for one in flooders for at, _ in list(one.acks)) / seconds
+    rate = (acknowledged.value - before) / seconds
     p50, p99 = (latencies[len(latencies) * percent // 100] for percent in (50, 99))
-    print(f"{phase}: neighbors' p50 {p50:.1f} ms, p99 {p99:.1f} ms ({len(latencies)} messages), flood {flood:.0f}/s", flush=True)
+    print(f"{phase}: neighbors' p50 {p50:.1f} ms, p99 {p99:.1f} ms ({len(latencies)} messages), flood {rate:.0f}/s", flush=True)
 
 
 def main():
@@ -42,10 +54,14 @@ def main():
         first.run("cluster", "balance", "--throttle-above", "0", "--move-above", "0")
         tokens = create_tenant(first, "noisy", FLOODERS)
         quiet = [token for number in range(5) for token in create_tenant(first, f"neighbor-{number}", 4)]
+        processes = multiprocessing.get_context("fork")
+        begin, stop, acknowledged = processes.Event(), processes.Event(), processes.Value("q")
+        flooder = processes.Process(target=flood, args=(cluster.nodes[1:], tokens, int(given.throttle_above), begin, stop, acknowledged), daemon=True)
+        flooder.start()
         neighbors = [Customer([first], token, given.rate / len(quiet)) for token in quiet]
-        measure("no flood", neighbors, [], 30)
-        flooders = [Customer(cluster.nodes[1:], token) for token in tokens]
-        measure("throttling off", neighbors, flooders, 10)
+        measure("no flood", neighbors, acknowledged, 20)
+        begin.set()
+        measure("throttling off", neighbors, acknowledged, 5)
         assert not noisy()["throttled_to"]
 
         first.run("cluster", "balance", "--throttle-above", given.throttle_above)
@@ -53,17 +69,21 @@ def main():
         until("the flood is throttled", lambda: noisy()["throttled_to"])
         print(f"throttled after {time.monotonic() - start:.1f} s", flush=True)
         time.sleep(SETTLE_S)
-        measure("throttled", neighbors, flooders, 40)
+        measure("throttled", neighbors, acknowledged, 50)
         print(first.run("cluster", "balance"), flush=True)
 
-        until("the tenant is isolated and released", lambda: (one := noisy())["shard"] == 2 and not one["throttled_to"], 120)
+        until("the tenant is isolated", lambda: any(move["phase"] == "completed" for move in first.ask("GET", "/v1/admin/cluster/moves")["moves"]), 120)
         print(f"isolated after {time.monotonic() - start:.0f} s", flush=True)
-        measure("isolated", neighbors, flooders, 10)
-        assert (noisy()["mode"], noisy()["throttled_to"]) == ("isolated", None)
-        print(first.run("cluster", "moves"), stop_and_verify(neighbors + flooders), sep="")
+        measure("isolated", neighbors, acknowledged, 20)
+        assert (noisy()["mode"], noisy()["shard"]) == ("isolated", 2)
+        assert noisy()["throttled_to"], "the shards share their CPUs, so the limit must stay"
+        print(first.run("cluster", "moves"), stop_and_verify(neighbors), sep="", flush=True)
         assert not any(one.errors["tenant_throttled"] for one in neighbors)
-        # A command is rejected only if more than a second's worth is waiting.
-        assert int(given.throttle_above) * 2 > FLOODERS or any(one.errors["tenant_throttled"] for one in flooders)
+
+        until("a tenant without active neighbors is released", lambda: not noisy()["throttled_to"])
+        stop.set()
+        flooder.join()
+        assert flooder.exitcode == 0
 
 
 if __name__ == "__main__":

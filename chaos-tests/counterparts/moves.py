@@ -162,8 +162,6 @@ class Tenant:
         assert self.audit().startswith(audit), "the audit log changed"
 
     def compare(self, before, node):
-        # A node that had no replica first builds its index.
-        until("the search index is complete", lambda: node.ask("GET", f"{self.path}/conversations?text=sealed")["conversations"], 60)
         for what, value in self.data(node).items():
             assert value == before[what], f"node {node.number}, {what}: {str(before[what])[:1500]} became {str(value)[:1500]}"
 
@@ -178,7 +176,7 @@ class Tenant:
         move = until("the move ends", finished, 60)
         assert move["phase"] == expected, move
         (self.cluster.shard,) = [one["shard"] for one in self.cluster.up[0].ask("GET", "/v1/admin/tenants")["tenants"]]
-        print(f"  {expected}, on shard {self.cluster.shard}: {move['copied_bytes']} bytes, pause {move.get('pause_ms')} ms", flush=True)
+        print(f"  {expected}, on shard {self.cluster.shard}: {move['copied_bytes']} bytes in {move['finished_at_ms'] - move['started_at_ms']} ms, pause {move.get('pause_ms')} ms", flush=True)
 
     def move(self, to=None):
         self.begin(to)
@@ -330,6 +328,7 @@ def backups(tenant):
     with node.running():
         wait_for(f"{node.admin}/readyz")
         until("the restored cluster completes the move", lambda: node.ask("GET", f"{tenant.path}/move")["phase"] == "completed")
+        until("the search index is rebuilt", lambda: node.ask("GET", f"{tenant.path}/conversations?text=sealed")["conversations"], 60)
         tenant.compare(before, node)
 
 
@@ -360,6 +359,9 @@ def other_nodes(tenant):
         with traffic(tenant):
             for shard in (target, source, target):
                 tenant.move(shard)
+                for node in cluster.nodes:
+                    found = node.ask("GET", f"{tenant.path}/conversations?text=sealed")
+                    assert found["conversations"] and not found.get("incomplete"), f"node {node.number}: {found}"
         until("only the target's nodes have the archive", lambda: holders() == voters[target], 120)
 
 

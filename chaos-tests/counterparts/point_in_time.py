@@ -199,7 +199,7 @@ def deletion(drill, bucket=None):
     assert "gap" not in report, report
     print(report, end="")
     drill.kill_all()
-    fails("has no tenant `Shop`", drill.restore, drill.new_nodes(), deleted, "--tenant", "Shop")
+    fails("(tenant_not_in_backup)", drill.restore, drill.new_nodes(), deleted, "--tenant", "Shop")
     with drill.restored(target, "--tenant", "Shop", nodes=drill.new_nodes(3)) as restored:
         node = restored.nodes[0]
         (file,) = closed.contents(restored, "file")
@@ -258,7 +258,7 @@ def outage(drill):
     with drill.restored(held):
         pass
     print(cluster.nodes[0].run("backup", "prune", mount), end="")
-    fails("outside the restorable window", drill.restore, drill.new_nodes(), held)
+    fails("(time_not_restorable)", drill.restore, drill.new_nodes(), held)
     with drill.restored(resumed):
         pass
 
@@ -293,18 +293,19 @@ def damage(drill):
     nodes, content = drill.new_nodes(), file.read_bytes()
     assert content.startswith(b"age-encryption.org/")
     for target in (early - 3600, late + 3600):
-        fails("outside the restorable window", drill.restore, nodes, target)
+        fails("(time_not_restorable)", drill.restore, nodes, target)
     (without_key,) = drill.new_nodes()
     without_key.environment["KAIWA_BACKUP_KEY"] = secrets.token_hex(32)
     fails("another key", drill.restore, [without_key], late)
     timeline = file.parents[1]
     promoted = shutil.copytree(timeline, timeline.with_name(timeline.name[:-1] + "1"))
-    fails("site promotion", drill.restore, nodes, late)
+    fails("(timelines_mixed)", drill.restore, nodes, late)
     shutil.rmtree(promoted)
     file.unlink()
     fails("gap in the archived log", drill.restore, nodes, late)
     shutil.copy(min(timeline.glob("shard-0/*.log")), file)
     fails("checksum mismatch", drill.restore, nodes, late)
+    fails("(log_file_unreadable)", drill.restore, nodes, late)
     file.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
     fails(f"{file.name}: the file is damaged", drill.restore, nodes, late)
     with drill.restored(early, nodes=nodes):
@@ -336,7 +337,7 @@ def move(drill):
                 assert tenant["shard"] in shards, tenant
                 print(f"{target - start:+.2f} s into the move: the tenant is on shard {tenant['shard']}")
         except RuntimeError as error:
-            assert start < target < end and "a few seconds earlier" in str(error), error
+            assert start < target < end and "(time_inconsistent)" in str(error), error
             refused.append(target)
     print(f"{len(refused)} times were refused, and the pause took {moved['pause_ms']} ms")
     assert not refused or refused[-1] - refused[0] <= moved["pause_ms"] / 1000 + CLOCK_TOLERANCE_S

@@ -74,7 +74,7 @@ def main():
             if planned["moves"] or running_from:
                 busy_at = now
             if before is None and now > start + DISABLED_S:
-                assert planned["moves"] and not moves, "a disabled balancer must plan, but not act"
+                assert planned["moves"] and not moves, f"a disabled balancer must plan, but not act: {planned['shards']}, {moves}"
                 before = skew(history)
                 print(first.run("cluster", "balance", "--enable"), flush=True)
 

@@ -917,8 +917,13 @@ def archive_log_to(cluster, location, **settings):
 
 def resume_log_archive(cluster, location):
     node = cluster.nodes[0]
+    # A backup closes only the gaps that were recorded before it.
+    assert until(lambda: cluster.asked("max(kaiwa_log_archive_lag_seconds) < 5"), 60) is not None, "archiving has not resumed"
     node.run("backup", "create", location)
     assert until(lambda: "restorable from" in node.run("backup", "list", location), 60) is not None, "no window has started"
+    # The alerts must resolve because of the fix, not because archiving is turned off.
+    firing = 'ALERTS{alertname=~"KaiwaLogArchive.*"}'
+    assert until(lambda: not cluster.asked(firing), OVER_WITHIN) is not None, cluster.asked(firing)
     for node in cluster.nodes:
         reconfigure(node)
 
@@ -1102,7 +1107,7 @@ def two_sites(cluster):
         nodes[0].run("cluster", "init", "--shards", "1", *(f"--node={node.number}=127.0.0.1:{node.cluster}" for node in nodes))
         for node in nodes:
             wait_for(f"{node.admin}/readyz")
-        targets.write_text(json.dumps([{"targets": [node.admin.removeprefix("http://") for node in nodes]}]))
+        targets.write_text(json.dumps([{"targets": [node.admin.removeprefix("http://") for node in [*nodes, third]]}]))
         yield *nodes, witness
         # The alerts must resolve because of the fix, not because this cluster ends.
         firing = 'ALERTS{alertname=~"Kaiwa(Standby|Witness|Site|DivergedData).*"}'

@@ -35,6 +35,7 @@ mod snapshot_cut;
 mod transfer;
 
 pub use operations::BACKUP;
+pub(crate) use sharding::is_sharding;
 
 /// The seeded random number generator that selects faults, their targets and their parameters.
 pub type FaultRng = ChaCha8Rng;

@@ -106,12 +106,15 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
 }
 
 fn arena_options(scenario: &Scenario, options: &RunOptions) -> TestbedOptions {
+    // Every move copies all that the clients have written so far, so a debug build needs capacity to spare.
+    let moves_tenants = scenario.faults.iter().any(|(name, _)| faults::is_sharding(name));
+    let (customers, agents) = if moves_tenants { (12, 4) } else { (32, 10) };
     TestbedOptions {
         folder: options.folder.clone(),
         disks: scenario.disks.to_vec(),
         clocks: scenario.clocks.iter().copied().collect(),
-        customers: 32,
-        agents: 10,
+        customers,
+        agents,
         concurrent: 4,
         seed: options.seed,
         failpoints: options.failpoints.clone(),

@@ -2,7 +2,6 @@
 //!
 //! Nodes 2 and 3 are child processes of the test binary. Node 1 runs in the test process and proposes commands.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,13 +9,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::config::{Config, RaftTimeouts};
+use cluster::config::Config;
 use cluster::shards::{Lane, Shards};
 use cluster::state_machine::{ShardId, StateMachine};
 use cluster::transport::NodeId;
-use cluster::version::Versions;
 
-use crate::three_nodes::harness::{self, Echo, Ledger, propose_surely};
+use crate::three_nodes::harness::{self, Echo, LONG_TIMEOUTS, Ledger, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 const ROUNDS: usize = 5;
@@ -24,23 +22,8 @@ const CHILD: &str = "KAIWA_TEST_CHILD";
 
 fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
     Config {
-        node: NodeId(node),
-        data_dir: data.join(node.to_string()),
-        listen: address,
-        advertise: address.into(),
-        peer_addresses: BTreeMap::new(),
-        tls: None,
-        raft: RaftTimeouts::default(),
-        snapshot_entries: 1_000,
-        snapshot_log_bytes: 256 << 20,
-        retained_log_entries: 100,
-        format: 2,
-        reads: Versions::up_to(1),
-        auto_upgrade_after: None,
-        consistency_check_interval: None,
-        erasure_deadline: None,
-        site: None,
-        log_archive_hold_bytes: None,
+        raft: LONG_TIMEOUTS,
+        ..harness::config(node, data, address)
     }
 }
 
@@ -159,9 +142,8 @@ async fn a_killed_leader_is_replaced_before_the_election_timeout() {
     outages.sort();
     eprintln!("kill -9 of the leader to the next acknowledged write: {outages:?}");
     shards.stop().await;
-    // Failover by timeout alone takes `election_max_ms` for the lease to expire, plus at least `election_min_ms`.
-    let times = RaftTimeouts::default();
-    let by_timeout = Duration::from_millis(times.election_max_ms + times.election_min_ms);
+    // The failure detector needs about `election_min_ms`, and the election timeout takes longer still.
+    let by_timeout = Duration::from_millis(LONG_TIMEOUTS.election_min_ms * 3 / 4);
     assert!(
         outages[0] < by_timeout,
         "even the shortest outage of {outages:?} waited for the election timeout"

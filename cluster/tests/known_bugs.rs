@@ -76,7 +76,7 @@ const BUGS: [Bug; 10] = [
 ];
 
 /// The bugs that only the simulation of two sites can find.
-const SITE_BUGS: [Bug; 3] = [
+const SITE_BUGS: [Bug; 2] = [
     Bug {
         name: "cluster::unfenced_old_site",
         what: "the old site is not fenced after a promotion",
@@ -87,12 +87,14 @@ const SITE_BUGS: [Bug; 3] = [
         what: "a site keeps serving after its lease has expired",
         seed: 6,
     },
-    Bug {
-        name: "cluster::promote_any_replica",
-        what: "a promotion does not choose the most advanced replica",
-        seed: 0,
-    },
 ];
+
+/// A bug that shows only if the standby's first node lags, as it always does in [`Scenario::Promotion`].
+const PROMOTION_BUG: Bug = Bug {
+    name: "cluster::promote_any_replica",
+    what: "a promotion does not choose the most advanced replica",
+    seed: 0,
+};
 
 /// The name of the one bug that is injected through an openraft setting instead of a failpoint.
 const LEADER_RESTORE: &str = "enable_leader_restore";
@@ -128,6 +130,7 @@ fn every_known_bug_is_found() {
 
 #[test]
 fn every_known_site_bug_is_found() {
+    find_all(&[PROMOTION_BUG], Some(Scenario::Promotion));
     find_all(&SITE_BUGS, Some(Scenario::Lifecycle));
 }
 

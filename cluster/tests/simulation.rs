@@ -152,6 +152,7 @@ fn add_node_over_a_slow_link(interruption: Interruption) -> Report {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn one_snapshot_is_enough_when_the_transfer_outlasts_the_log() {
     assert_eq!(add_node_over_a_slow_link(Interruption::None).snapshots_received, 1);
 }
@@ -205,6 +206,12 @@ fn run_sites(seeds: std::ops::Range<u64>, scenario: Scenario) -> Report {
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn sites_promotion_fences_the_old_site() {
     run_sites(0..1, Scenario::Promotion);
+}
+
+#[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
+fn sites_abort_a_promotion_without_loss() {
+    run_sites(0..2, Scenario::Abort);
 }
 
 #[test]

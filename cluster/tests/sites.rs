@@ -8,14 +8,15 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec::CodecError;
-use cluster::config::{Config, RaftTimeouts, SiteConfig, WitnessConfig};
+use cluster::config::{Config, SiteConfig, WitnessConfig};
 use cluster::recovery::{diverged_dirs, force_new_cluster, set_aside_diverged};
 use cluster::shards::{Lane, PlacementPolicy, Placer, Service, Shards};
 use cluster::sites::witness::WitnessServer;
 use cluster::sites::{PromoteOptions, SiteRole};
 use cluster::state_machine::{Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine};
 use cluster::transport::NodeId;
-use cluster::version::Versions;
+
+use crate::three_nodes::harness;
 
 const SHARD: ShardId = ShardId(1);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -148,34 +149,16 @@ async fn placed_replicas_survive_a_promotion_and_lost_writes_are_set_aside() {
     let dir = tempfile::tempdir().unwrap();
     let listen = cluster::ports::reserve().unwrap();
     let witness = WitnessServer::start(NodeId(99), 2, listen, None, &dir.path().join("witness")).unwrap();
-    let config = |node: u64| {
-        let listen = cluster::ports::reserve().unwrap();
-        Config {
-            node: NodeId(node),
-            data_dir: dir.path().join(node.to_string()),
-            listen,
-            advertise: listen.into(),
-            peer_addresses: BTreeMap::new(),
-            tls: None,
-            raft: RaftTimeouts::default(),
-            snapshot_entries: 1_000,
-            snapshot_log_bytes: 256 << 20,
-            retained_log_entries: 100,
-            format: 2,
-            reads: Versions::up_to(1),
-            auto_upgrade_after: None,
-            consistency_check_interval: None,
-            erasure_deadline: None,
-            log_archive_hold_bytes: None,
-            site: Some(SiteConfig {
-                name: if EAST.contains(&node) { "east" } else { "west" }.to_owned(),
-                witness: Some(WitnessConfig {
-                    node: NodeId(99),
-                    address: witness.local_addr().into(),
-                    lease: Duration::from_secs(3),
-                }),
+    let config = |node: u64| Config {
+        site: Some(SiteConfig {
+            name: if EAST.contains(&node) { "east" } else { "west" }.to_owned(),
+            witness: Some(WitnessConfig {
+                node: NodeId(99),
+                address: witness.local_addr().into(),
+                lease: Duration::from_secs(3),
             }),
-        }
+        }),
+        ..harness::config(node, dir.path(), harness::free_address())
     };
     let configs = (1..=8).map(|node| (node, config(node))).collect();
     let mut all = Deployment {

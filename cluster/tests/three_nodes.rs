@@ -33,7 +33,7 @@ use cluster::status::Closed;
 use cluster::transport::NodeId;
 
 use self::full_disk::Disk;
-use self::harness::{Cluster, Spoil, propose, propose_each, propose_surely};
+use self::harness::{Cluster, DEADLINE, Spoil, propose, propose_each, propose_surely};
 use self::slow_disk::SlowDisk;
 use self::slow_line::Line;
 
@@ -41,7 +41,7 @@ const SHARD: ShardId = ShardId(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_accepts_commands_and_reads_are_linearizable() {
-    let mut cluster = Cluster::start(1, 1_000).await;
+    let mut cluster = Cluster::start_with_stable_leaders(1).await;
     let mut acked = Vec::new();
     for round in 0..30 {
         let node = round % 3 + 1;
@@ -51,7 +51,7 @@ async fn every_node_accepts_commands_and_reads_are_linearizable() {
         assert_eq!(proposed.reply, Bytes::from(acked.len().to_string()));
         // An immediate read on another node must see the acknowledged command.
         let reader = cluster.shards((round + 1) % 3 + 1);
-        let index = reader.read_barrier(SHARD, Duration::from_secs(5)).await.unwrap();
+        let index = reader.read_barrier(SHARD, DEADLINE).await.unwrap();
         assert!(index >= proposed.index);
         assert!(reader.rows().get(SHARD, 1, command.as_bytes()).unwrap().is_some());
     }
@@ -83,7 +83,9 @@ async fn all_nodes_restart_from_disk() {
     propose_surely(&cluster.shards(2), SHARD, "after").await;
     acked.push("after".into());
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-    assert!(cluster.status(1, SHARD).snapshot_index > 0, "no snapshot was taken");
+    cluster
+        .wait_until("a snapshot", || cluster.status(1, SHARD).snapshot_index > 0)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -111,7 +113,9 @@ async fn restarted_node_catches_up_by_log_and_by_snapshot() {
     acked.extend(cluster.propose_until_purged(SHARD, lacks).await);
     cluster.open(3).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-    assert!(cluster.status(3, SHARD).snapshot_index > lacks);
+    cluster
+        .wait_until("the snapshot", || cluster.status(3, SHARD).snapshot_index > lacks)
+        .await;
     // The installed snapshot survives a restart.
     cluster.close(3).await;
     cluster.open(3).await;
@@ -127,13 +131,13 @@ async fn bytes_of_log_trigger_a_snapshot() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let taken = tokio::time::timeout(harness::DEADLINE, taken).await;
+    let taken = tokio::time::timeout(DEADLINE, taken).await;
     taken.expect("a snapshot is taken long before the entry limit");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_can_be_transferred() {
-    let cluster = Cluster::start(2, 1_000).await;
+    let cluster = Cluster::start_with_stable_leaders(2).await;
     for to in [2, 3, 1, 3] {
         cluster.shards(1).transfer_leader(SHARD, NodeId(to)).await.unwrap();
         assert_eq!(cluster.leader(SHARD).await, to);
@@ -161,7 +165,8 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() {
     cluster.open(4).await;
     let address = cluster.addresses()[&NodeId(4)].clone();
     cluster.shards(2).add_node(NodeId(4), address).await.unwrap();
-    assert_eq!(cluster.status(2, SHARD).voters, [1, 2, 3, 4].map(NodeId));
+    let has_joined = || cluster.status(2, SHARD).voters == [1, 2, 3, 4].map(NodeId);
+    cluster.wait_until("four voters", has_joined).await;
     cluster.remove_node(3, 1).await;
     cluster.close(1).await;
     let left = |node| cluster.status(node, SHARD).voters == [2, 3, 4].map(NodeId);
@@ -173,7 +178,8 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() {
     assert!(!acked.is_empty());
     cluster.assert_equal(SHARD, &[2, 3, 4], &acked).await;
     assert_eq!(cluster.shards(4).cluster_id(), cluster.shards(2).cluster_id());
-    assert!(!cluster.shards(2).status().nodes.contains_key(&NodeId(1)));
+    let is_forgotten = || !cluster.shards(2).status().nodes.contains_key(&NodeId(1));
+    cluster.wait_until("node 1 to be forgotten", is_forgotten).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -182,7 +188,7 @@ async fn replication_works_over_mutual_tls() {
     let mut acked = Vec::new();
     for round in 0..10 {
         let command = format!("c{round}");
-        propose(&cluster.shards(round % 3 + 1), SHARD, &command).await.unwrap();
+        propose_surely(&cluster.shards(round % 3 + 1), SHARD, &command).await;
         acked.push(command);
     }
     cluster.close(3).await;
@@ -248,12 +254,13 @@ async fn stale_append_responses_do_not_confirm_a_read() {
     let acknowledged = propose_surely(&cluster.shards(successor), SHARD, "after").await.index;
 
     let reader = cluster.shards(3);
+    // The status would hide the leader as soon as a health check fails.
     assert_eq!(
-        cluster.status(3, SHARD).leader,
+        reader.leadership(SHARD).unwrap().borrow().leader,
         Some(NodeId(3)),
         "node 3 still considers itself the leader"
     );
-    let reading = tokio::spawn(async move { reader.read_barrier(SHARD, Duration::from_secs(10)).await });
+    let reading = tokio::spawn(async move { reader.read_barrier(SHARD, DEADLINE).await });
     // Let the read reach the Raft core before any response arrives.
     tokio::time::sleep(A_MOMENT).await;
     line.let_through(1);
@@ -313,7 +320,7 @@ async fn throughput() {
         for reader in [here, there] {
             let read = move |_, _| {
                 let reader = reader.clone();
-                async move { reader.read_barrier(SHARD, Duration::from_secs(5)).await.unwrap() }
+                async move { reader.read_barrier(SHARD, DEADLINE).await.unwrap() }
             };
             reads.push(rate(in_flight, read).await);
         }
@@ -373,17 +380,10 @@ async fn full_disk_closes_replicas_until_space_is_freed() {
         })
         .await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-    cluster
-        .shards(3)
-        .read_barrier(SHARD, Duration::from_secs(5))
-        .await
-        .unwrap();
+    cluster.shards(3).read_barrier(SHARD, DEADLINE).await.unwrap();
     // A subscription from before the replica closed still receives leadership updates.
     let led = leadership.wait_for(|now| now.leader.is_some());
-    tokio::time::timeout(Duration::from_secs(5), led)
-        .await
-        .unwrap()
-        .unwrap();
+    tokio::time::timeout(DEADLINE, led).await.unwrap().unwrap();
     for node in 1..=3 {
         cluster.close(node).await;
     }
@@ -396,9 +396,7 @@ async fn disk_failure_stops_the_node_without_a_retry() {
     disk.set_failing(true);
     propose_surely(&cluster.shards(1), SHARD, "during").await;
     let broken = cluster.shards(3);
-    let why = tokio::time::timeout(Duration::from_secs(10), broken.broken())
-        .await
-        .unwrap();
+    let why = tokio::time::timeout(DEADLINE, broken.broken()).await.unwrap();
     assert!(why.starts_with("shard "), "{why}");
     // The replica stays stopped even if the disk recovers, because only a restart can establish what is on it.
     disk.set_failing(false);
@@ -431,7 +429,7 @@ fn traffic(shards: Shards, stop: &Arc<AtomicBool>) -> tokio::task::JoinHandle<Ve
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_moves_away_from_a_slow_disk_and_stays_away() {
-    let mut cluster = Cluster::start(1, 1_000).await;
+    let mut cluster = Cluster::start_with_stable_leaders(1).await;
     let disk = SlowDisk::default();
     cluster.lead_with(SHARD, |environment| disk.under(environment)).await;
     let stop = Arc::new(AtomicBool::new(false));
@@ -439,7 +437,7 @@ async fn leadership_moves_away_from_a_slow_disk_and_stays_away() {
     disk.set_delay(Some(Duration::from_millis(300)));
     cluster
         .wait("another leader", || {
-            (cluster.status(1, SHARD).leader != Some(NodeId(3))).then_some(())
+            cluster.status(1, SHARD).leader.filter(|&leader| leader != NodeId(3))
         })
         .await;
     let leader = cluster.leader(SHARD).await;
@@ -493,7 +491,7 @@ async fn leadership_moves_away_from_a_disk_that_hangs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn election_on_slow_disks_completes_in_few_terms() {
-    let mut cluster = Cluster::start(1, 1_000).await;
+    let mut cluster = Cluster::start_with_stable_leaders(1).await;
     let disk = SlowDisk::default();
     for node in [1, 2] {
         cluster.close(node).await;

@@ -95,7 +95,7 @@ enum Command {
     Site(site::SiteCommand),
     /// Run the witness that keeps two sites from being active at once. It belongs at a third site
     Witness {
-        /// Configuration file. Only `node.id`, `node.data_dir`, `node.cluster_listen`, `[tls]` and `[log]` are used
+        /// Configuration file. Only `node.id`, `node.data_dir`, `node.cluster_listen`, `node.admin_listen`, `[tls]` and `[log]` are used
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
     },

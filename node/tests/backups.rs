@@ -90,7 +90,7 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     assert_eq!(succeeded, [false, false, true, true, true, false, true], "{runs:?}");
     assert_eq!(runs[2]["location"], backup);
     let history = nodes.cluster.admin(2, Method::GET, "/v1/admin/cluster/backups", None);
-    let (history, metrics) = (history.await.unwrap(), nodes.cluster.metrics(2).await.unwrap());
+    let (history, metrics) = (history.await.unwrap(), nodes.metrics(2).await);
     for (outcome, index) in [("failed", 0), ("ok", 2)] {
         let finished_at_s = history["backups"][index]["finished_at_ms"].as_f64().unwrap() / 1_000.0;
         let label = format!("outcome=\"{outcome}\"");

@@ -241,14 +241,9 @@ impl World {
     async fn metric(&self, (name, label): (&str, &str)) -> u64 {
         let mut sum = 0.0;
         for node in &self.alive {
-            sum += self.nodes.cluster.metrics(*node).await.unwrap().sum(name, label);
+            sum += self.nodes.metrics(*node).await.sum(name, label);
         }
         sum as u64
-    }
-
-    async fn leader(&self) -> u64 {
-        let status = self.nodes.cluster.status(self.alive[0]).await.unwrap();
-        status.leader(1).expect("the shard has a leader")
     }
 }
 
@@ -339,7 +334,7 @@ async fn an_idle_actor_is_passivated_and_pending_effects_reactivate_it_after_a_f
         .wait("a pending effect", async || world.metric(PENDING_EFFECTS).await > 0)
         .await;
 
-    let leader = world.leader().await;
+    let leader = world.nodes.leader(1).await;
     world.nodes.cluster.kill(leader).unwrap();
     world.alive.retain(|node| *node != leader);
     world.peer.lock().is_provider_down = false;

@@ -95,20 +95,8 @@ impl World {
     }
 
     async fn metric(&self, node: u64, name: &str, actor_type: &str) -> u64 {
-        let scrape = self.nodes.cluster.metrics(node).await.unwrap();
+        let scrape = self.nodes.metrics(node).await;
         scrape.sum(name, &format!("actor_type=\"{actor_type}\"")) as u64
-    }
-
-    async fn leader(&self) -> u64 {
-        let until = Instant::now() + TIMEOUT;
-        loop {
-            let status = self.nodes.cluster.status(1).await.unwrap();
-            if let Some(leader) = status.leader(1) {
-                return leader;
-            }
-            assert!(Instant::now() < until, "no leader");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
     }
 }
 
@@ -184,7 +172,7 @@ async fn crash_loop_is_bounded_and_transfers_leadership() {
         let mut world = World::start(3).await;
         let (ada, _ada_hears) = world.client(Role::Agent, "ada");
         ada.sign_in().await.unwrap();
-        let bad = world.leader().await;
+        let bad = world.nodes.leader(1).await;
         let actor_type = point.trim_start_matches("actors::");
         world.fail(bad, point, "panic").await;
         let (customer, _hears) = world.client(Role::Customer, "cus");
@@ -192,7 +180,7 @@ async fn crash_loop_is_bounded_and_transfers_leadership() {
         world.wait(begun.conversation.unwrap(), point, offered).await;
         // The failing node may have made the offer before it transferred leadership.
         let until = Instant::now() + TIMEOUT;
-        while world.leader().await == bad {
+        while world.nodes.leader(1).await == bad {
             assert!(Instant::now() < until, "{point}: leadership was not transferred");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -206,7 +194,7 @@ async fn crash_loop_is_bounded_and_transfers_leadership() {
 async fn stalled_client_thread_does_not_block_commits_or_offers() {
     let nodes = Nodes::with_tenant_in(3, POLICY, &[("TOKIO_WORKER_THREADS", "1")]).await;
     let world = World { nodes, clients: 0 };
-    let (cluster, leader) = (&world.nodes.cluster, world.leader().await);
+    let (cluster, leader) = (&world.nodes.cluster, world.nodes.leader(1).await);
     // Block the leader's only thread for client connections.
     world.fail(leader, "gateway::upgrade", "pause").await;
     let url = format!("{}/v1/ws", cluster.api_url(leader).unwrap());
@@ -220,7 +208,7 @@ async fn stalled_client_thread_does_not_block_commits_or_offers() {
     customer.start(BTreeMap::new(), None).await.unwrap();
     let until = Instant::now() + TIMEOUT;
     let decided = async || {
-        let scrape = cluster.metrics(leader).await.unwrap();
+        let scrape = world.nodes.metrics(leader).await;
         scrape.sum("kaiwa_assign_decisions_total", "policy=\"offer\"") > 0.0
     };
     while !decided().await {
@@ -365,7 +353,7 @@ async fn failing_workers_fail_readiness_until_they_recover_and_lose_no_message()
             .all(|name| reasons.contains(&format!("worker {name} keeps failing")))
     })
     .await;
-    let scrape = world.nodes.cluster.metrics(1).await.unwrap();
+    let scrape = world.nodes.metrics(1).await;
     for name in &workers {
         let label = format!("worker=\"{name}\"");
         assert!(scrape.sum("kaiwa_workers_failing", &label) >= 1.0, "{name}");

@@ -91,12 +91,7 @@ async fn feed_resumes_on_another_node_after_failover() {
     );
     let last = before.last().unwrap()["id"].as_str().unwrap().to_owned();
 
-    let status = nodes.cluster.status(1).await.unwrap();
-    let leader = status
-        .shards
-        .iter()
-        .find_map(|shard| shard.leader.filter(|_| shard.shard > 0))
-        .unwrap();
+    let leader = nodes.leader(1).await;
     let other = nodes.cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     nodes.cluster.kill(leader).unwrap();
     let goes_on = format!("after={last}");

@@ -1,10 +1,10 @@
 //! Shared helpers for tests with real nodes: a local cluster, a test tenant, tokens and WebSockets.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{SinkExt, StreamExt};
-use local_cluster::{LocalCluster, LocalOptions, NodeSetup};
+use local_cluster::{LocalCluster, LocalOptions, NodeSetup, Scrape};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use reqwest::Method;
 use routing::ids::TenantId;
@@ -57,7 +57,20 @@ pub(crate) struct Nodes {
 
 /// Returns the options for a cluster of `nodes` nodes that run the binary under test in `dir`.
 pub(crate) fn options(dir: &Path, nodes: u64) -> LocalOptions {
-    LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), dir, nodes)
+    options_with(dir, nodes, NodeSetup::default())
+}
+
+/// Works like [`options`], with the launch settings `place` for every node.
+fn options_with(dir: &Path, nodes: u64, mut place: NodeSetup) -> LocalOptions {
+    // With the default timeouts, a stall of 300 ms on a busy machine causes an election.
+    for (bound, ms) in [("MIN", "1000"), ("MAX", "1400")] {
+        let name = format!("KAIWA_CLUSTER__ELECTION_{bound}_MS");
+        place.environment.insert(name, ms.into());
+    }
+    LocalOptions {
+        places: (1..=nodes).map(|id| (id, place.clone())).collect(),
+        ..LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), dir, nodes)
+    }
 }
 
 impl Nodes {
@@ -108,10 +121,7 @@ impl Nodes {
     /// Starts a cluster in which every node uses the launch settings `place`, and loads the tenant file text `file`.
     pub(crate) async fn with_tenant_on(nodes: u64, file: &str, place: NodeSetup) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let options = LocalOptions {
-            places: (1..=nodes).map(|id| (id, place.clone())).collect(),
-            ..options(dir.path(), nodes)
-        };
+        let options = options_with(dir.path(), nodes, place);
         let path = dir.path().join("tenant.toml");
         std::fs::write(&path, file).unwrap();
         let cluster = LocalCluster::start(options).await.unwrap();
@@ -126,6 +136,25 @@ impl Nodes {
     /// Returns the directory that contains the nodes' configuration and data.
     pub(crate) fn dir(&self) -> &Path {
         self._folder.path()
+    }
+
+    /// Waits until node 1 knows the leader of `shard`, and returns the leader's ID.
+    pub(crate) async fn leader(&self, shard: u32) -> u64 {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            if let Some(leader) = self.cluster.status(1).await.unwrap().leader(shard) {
+                return leader;
+            }
+            assert!(Instant::now() < deadline, "shard {shard} has no leader");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Returns a node's metrics. Unlike [`LocalCluster::metrics`], this waits for a node that is slow to respond.
+    pub(crate) async fn metrics(&self, node: u64) -> Scrape {
+        let url = format!("{}/metrics", self.cluster.admin_url(node).unwrap());
+        let response = self.http.get(url).timeout(TIMEOUT).send().await.unwrap();
+        Scrape::parse(&response.error_for_status().unwrap().text().await.unwrap())
     }
 
     /// Sends an admin API request to node 1 and returns the response body. `path` is relative to the URL of [`TENANT`].

@@ -62,9 +62,7 @@ async fn sign_in(nodes: &Nodes) -> String {
 async fn a_session_survives_a_failover_and_signing_out_closes_its_socket_on_another_node() {
     let mut nodes = Nodes::with_tenant(3, POLICY).await;
     let cookie = sign_in(&nodes).await;
-    let status = nodes.cluster.status(1).await.unwrap();
-    let metadata_shard = status.shards.iter().find(|shard| shard.shard == 0).unwrap();
-    let leader = metadata_shard.leader.unwrap();
+    let leader = nodes.leader(0).await;
     nodes.cluster.kill(leader).unwrap();
     let others = Vec::from_iter(nodes.cluster.ids().into_iter().filter(|id| *id != leader));
 

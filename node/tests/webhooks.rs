@@ -124,12 +124,7 @@ async fn every_event_arrives_in_order_despite_failover() {
     batched.is_moody.store(true, Ordering::Relaxed);
     say(&nodes.cluster.api_url(1).unwrap(), 0..20).await;
 
-    let status = nodes.cluster.status(1).await.unwrap();
-    let leader = status
-        .shards
-        .iter()
-        .find_map(|shard| shard.leader.filter(|_| shard.shard > 0));
-    let leader = leader.unwrap();
+    let leader = nodes.leader(1).await;
     let other = nodes.cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     nodes.cluster.kill(leader).unwrap();
     say(&nodes.cluster.api_url(other).unwrap(), 20..40).await;

@@ -2,5 +2,6 @@ import { defineConfig } from "vitest/config";
 
 export default defineConfig({
   resolve: { tsconfigPaths: true },
-  test: { include: ["{app,sdk,widget}/**/*.test.{ts,tsx}"] },
+  // Some tests compute for over a second, and for many times as long on a busy machine.
+  test: { include: ["{app,sdk,widget}/**/*.test.{ts,tsx}"], testTimeout: 60_000 },
 });

@@ -486,6 +486,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow unless optimized: cargo xtask suite simulation"]
     fn invariants_hold_with_updates_and_merges(steps in prop::collection::vec(test_step(), 1..200)) {
         let mut world = World { triages: true, ..World::new() };
         for step in &steps {

@@ -606,6 +606,7 @@ proptest! {
 /// Checks that the generated commands produce many successes and a variety of rejections. The property test would be
 /// meaningless if nearly all were rejected.
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn random_commands_cover_successes_and_rejections() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;

@@ -85,6 +85,7 @@ fn invariants_hold_under_faults() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn equal_seeds_give_equal_runs() {
     let (first, second) = (run(&Settings::new(3)), run(&Settings::new(3)));
     assert_eq!(first, second);

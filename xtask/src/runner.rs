@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::sync::mpsc;
+use std::process::{Command, Stdio};
+use std::sync::{LazyLock, mpsc};
 use std::thread;
 use std::time::Instant;
 
@@ -17,6 +17,23 @@ use anyhow::{Context, Result, ensure};
 
 use crate::Workspace;
 use crate::tools::{self, Prerequisite};
+
+/// Linux's in-memory file system.
+const TMPFS: &str = "/dev/shm";
+
+/// Whether tests can use [`TMPFS`]. Containers often limit it to 64 MiB and forbid running programs from it.
+static HAS_TMPFS: LazyLock<bool> = LazyLock::new(|| {
+    const FREE_MIN_BYTES: u64 = 4 << 30;
+    let arguments = ["--bytes", "--noheadings", "--output=AVAIL,OPTIONS", TMPFS];
+    Command::new("findmnt").args(arguments).output().is_ok_and(|output| {
+        let mount = String::from_utf8_lossy(&output.stdout);
+        let free = mount
+            .split_whitespace()
+            .next()
+            .and_then(|word| word.parse::<u64>().ok());
+        free >= Some(FREE_MIN_BYTES) && !mount.contains("noexec")
+    })
+});
 
 /// A command line with its environment variables.
 #[derive(Clone, Debug, PartialEq)]
@@ -112,6 +129,12 @@ impl Check {
     pub(crate) fn env(mut self, name: &'static str, value: impl fmt::Display) -> Self {
         self.steps = self.steps.into_iter().map(|step| step.env(name, &value)).collect();
         self
+    }
+
+    /// Keeps the check's temporary files in memory, if possible. On a shared disk, a flush can wait seconds for the writes
+    /// of other processes, which causes elections and timeouts.
+    pub(crate) fn in_memory(self) -> Self {
+        if *HAS_TMPFS { self.env("TMPDIR", TMPFS) } else { self }
     }
 
     pub(crate) fn load(self, load: Load) -> Self {

@@ -79,7 +79,7 @@ pub(crate) enum Suite {
     Fuzz,
     /// Test rolling upgrades, rollbacks and reading data stored in earlier formats
     Upgrade,
-    /// Check the release build, its Debian package, and the CPU instruction counts per message
+    /// Check the release build and its Debian package
     Release,
     /// Build the documentation site and the rustdoc output, and check the site's links and search
     Docs,
@@ -152,7 +152,7 @@ pub(crate) fn tests(workspace: &Workspace) -> Vec<Check> {
             let name = format!("{}/{name}", package.name);
             let load = TEST_LOADS.iter().find(|(known, _)| *known == name);
             let check = Check::new(&name, [test]).load(load.map_or(Load::Shared, |(_, load)| *load));
-            checks.push((!target.is_test(), check));
+            checks.push((!target.is_test(), check.in_memory()));
         }
     }
     // Integration tests take the longest.
@@ -236,16 +236,22 @@ impl Suites<'_> {
             "--package kaiwa --test node",
             "--ignored first_chat:: quickstart::",
         );
+        let instructions = cargo_test(
+            "instructions",
+            "--package kaiwa-engine --test instructions",
+            "--nocapture",
+        );
         [
             vec![self.harness("chaos", "smoke")],
-            vec![self.playwright("browser", "--grep @smoke")],
+            vec![self.playwright("browser", "--grep @smoke").in_memory()],
             self.web(),
             pick(self.channels(), &["mail", "mail_inbound", "mail_outbound", "sms"]),
             pick(self.storage(), &["power-cuts"]),
             pick(self.ops(), &["alerts", "kubernetes"]),
             pick(self.docs(), &["site", "search"]),
             vec![raft.env("KAIWA_SIMULATION_SEEDS", "0..2").load(Load::Background)],
-            vec![quickstart.needs(&[CURL, NODE, PYTHON])],
+            vec![quickstart.needs(&[CURL, NODE, PYTHON]).in_memory()],
+            vec![instructions.needs(&[Debian("valgrind", "valgrind")])],
         ]
         .concat()
     }
@@ -266,7 +272,12 @@ impl Suites<'_> {
 
     fn failover(&self) -> Vec<Check> {
         let tests = cargo_test("loopback", "--package kaiwa-chaos-tests --test chaos", "");
-        vec![tests.after(build_binaries()).load(Load::Exclusive)]
+        let placement = cargo_test(
+            "placement",
+            "--package kaiwa-cluster --test cluster",
+            "--ignored placing::",
+        );
+        vec![tests.after(build_binaries()).load(Load::Exclusive), placement]
     }
 
     fn known_bugs(&self) -> Vec<Check> {
@@ -313,8 +324,20 @@ impl Suites<'_> {
                 "--include-ignored sites",
                 100,
             ),
-            seeded("routing", "--package kaiwa-routing --test routing", "simulation::", 24),
+            seeded(
+                "routing",
+                "--package kaiwa-routing --test routing",
+                "--include-ignored simulation::",
+                24,
+            ),
+            optimized_test("replay", "--package kaiwa-replay --lib", "--ignored"),
             seeded("moves", "--package kaiwa-engine --test moves", "--skip known_bug", 60),
+            seeded(
+                "balancer",
+                "--package kaiwa-server --lib",
+                "tenant_balancer::simulation",
+                100,
+            ),
             seeded("transport", "--package kaiwa-cluster --test links", "", 24),
             properties(routing("properties", others), 256),
             properties(
@@ -399,7 +422,7 @@ impl Suites<'_> {
         ];
         let mail_cases = |name, topics| {
             let script = Step::new(&format!("python3 chaos-tests/counterparts/mail_cases {topics}"));
-            self.with_binary(name, script).needs(&[PYTHON])
+            self.with_binary(name, script).needs(&[PYTHON]).in_memory()
         };
         vec![
             self.counterpart("mail_failover").needs(&mail).load(Load::Exclusive),
@@ -486,7 +509,8 @@ impl Suites<'_> {
                 "--package kaiwa-cluster --test cluster",
                 "--ignored power_cut::",
             )
-            .needs(&[Root, Debian("mkfs.ext4", "e2fsprogs mount")]),
+            .needs(&[Root, Debian("mkfs.ext4", "e2fsprogs mount")])
+            .in_memory(),
         ]
     }
 
@@ -620,37 +644,11 @@ impl Suites<'_> {
     }
 
     fn release(&self) -> Vec<Check> {
-        /// The maximum number of CPU instructions per message for each processing step in the debug build. Each limit
-        /// is 20% above the measured value, or 50% where the count depends on batch sizes.
-        const BOUNDS: &str = "read=55000,engine=88000,apply=555000,apply.state=56000,hub=9000,write=108000";
-        let target = |path| self.workspace.target(path);
-        let instructions = [
-            // With debug information, valgrind takes longer to load the binary than a node may take to start.
-            Step::new("strip -g -o")
-                .path(target("debug/kaiwa-stripped"))
-                .path(target("debug/kaiwa")),
-            Step::program(target("debug/kaiwa-bench"))
-                .args([
-                    "instructions",
-                    "--conversations",
-                    "2",
-                    "--waves",
-                    "15",
-                    "--at-most",
-                    BOUNDS,
-                    "--binary",
-                ])
-                .path(target("debug/kaiwa-stripped")),
-        ];
-        let package = Step::new("ops/debian/test").path(target("release/kaiwa"));
+        let package = Step::new("ops/debian/test").path(self.workspace.target("release/kaiwa"));
         vec![
             Check::new("package", [package])
                 .after(Step::new("cargo build --release --locked --package kaiwa"))
                 .needs(&[Program("dpkg-deb", "Debian's dpkg")]),
-            Check::new("instructions", instructions)
-                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
-                .needs(&[Debian("valgrind", "valgrind binutils")])
-                .load(Load::Exclusive),
         ]
     }
 

@@ -192,7 +192,7 @@ impl MessageFixture {
     /// Starts the nodes and loads the tenant file, with `settings` appended to it.
     pub(super) async fn without_clients(options: LocalOptions, crowd: Population, settings: &str) -> Result<Self> {
         let dir = options.dir.clone();
-        let cluster = LocalCluster::start(LocalOptions {
+        let cluster = crate::access::start_unthrottled(LocalOptions {
             log: "warn".to_owned(),
             more: MORE.to_owned(),
             ..options

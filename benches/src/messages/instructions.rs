@@ -2,8 +2,7 @@
 //!
 //! The count covers the path from the sender's socket through the engine, Raft, `apply` and fan-out to both recipients'
 //! sockets. On a busy machine, timers and batching make the total vary by about 10%, whereas timings vary by about 50%.
-//! The counts for the individual stages in [`PARTS`] are nearly constant, and the `release` test suite checks them
-//! against limits.
+//! The counts for the individual stages in [`PARTS`] are nearly constant.
 //!
 //! The cluster has one node, because a node under Callgrind is too slow to keep Raft leadership in a larger cluster.
 //! Messages are sent in bursts, called waves, so the node processes full batches. The threads that write the log and

@@ -178,7 +178,7 @@ impl RunFixture {
             places: (1..).zip(mail.iter().map(takes_mail)).collect(),
             ..LocalOptions::new(binary, dir, nodes)
         };
-        let cluster = LocalCluster::start(options)
+        let cluster = crate::access::start_unthrottled(options)
             .await
             .context("failed to start the local cluster")?;
         let admins = cluster

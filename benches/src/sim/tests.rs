@@ -123,6 +123,7 @@ fn wrong_routing_is_detected() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn equal_seeds_give_equal_results() {
     let case = case::erlang(10.0, rates(10), 0.5).expect("valid rates");
     let means = |seed| {

@@ -9,7 +9,7 @@ import time
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from cluster import AGENT, PICTURE, until
+from cluster import AGENT, PICTURE
 from deployment import Customer, case, eventually
 from smtp_sink import Background, MailServer
 from wan import CLIENTS
@@ -56,6 +56,30 @@ class Receiver(Selective, Background, ThreadingHTTPServer):
 class EventHandler(BaseHTTPRequestHandler):
     def do_POST(self):
         self.server.events.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        self.send_response_only(204)
+        self.end_headers()
+
+
+class Bucket(Background, ThreadingHTTPServer):
+    """An object store that keeps only the names of its objects."""
+
+    host = CLIENTS
+
+    def __init__(self):
+        self.objects = set()
+        super().__init__(ObjectHandler)
+
+
+class ObjectHandler(BaseHTTPRequestHandler):
+    def do_PUT(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.objects.add(self.path)
+        self.send_response_only(200)
+        self.send_header("ETag", '"1"')
+        self.end_headers()
+
+    def do_DELETE(self):
+        self.server.objects.discard(self.path)
         self.send_response_only(204)
         self.end_headers()
 
@@ -151,6 +175,9 @@ def channels_follow(deployment):
     eventually("the reply is sent or reported", lambda: mail.emails or "undelivered" in json.dumps(west.get(path.replace("messages", "entries"), staff)))
     west.call("POST", path, staff, {"body": {"text": "new reply"}}).require()
     eventually("the new site sends email", lambda: "new reply" in mail.text_to("ann@example.org"))
+    eventually("the webhook gets the new reply", lambda: "new reply" in "".join(hook.events))
+    for event in hook.events:
+        assert json.loads(event).get("timeline") == (1 if "new reply" in event or "another" in event else None), event
     # Longer than the backoff of both senders at this point.
     time.sleep(max(0, promoted + 40 - time.monotonic()))
     assert (hook.attempts, mail.attempts) == attempts
@@ -164,9 +191,35 @@ def channels_follow(deployment):
 
 
 @case(witness=False, size=1)
+def bucket_deletions_wait_for_the_standby(deployment):
+    """An erasure that the standby lacks deletes no attachment. After a promotion, erasures do not wait for the old site."""
+    (east,), (west,), bucket = deployment.east, deployment.west, Bucket()
+    settings = {"BUCKET": "files", "ENDPOINT_URL": f"http://{CLIENTS}:{bucket.port}", "ACCESS_KEY": "unused", "SECRET_KEY": "unused"}
+    deployment.reconfigure(**{f"KAIWA_FILES__{name}": value for name, value in settings.items()})
+    deployment.load('[[agent]]\nname = "sam"\nrole = "supervisor"\n')
+    first, second, staff = Customer(deployment), Customer(deployment), deployment.token("supervisor", "sam")
+    for customer in (first, second):
+        customer.post(f"{customer.path}/files?name=dot.png", PICTURE)
+        customer.post(f"{customer.path}/close", {})
+    assert len(bucket.objects) == 2
+    east.call("DELETE", first.path, staff).require()
+    eventually("the replicated erasure deletes its attachment", lambda: len(bucket.objects) == 1)
+    deployment.wan.cut("east")
+    east.call("DELETE", second.path, staff).require()
+    eventually("the deletion is postponed", lambda: "has not received the erasure" in east.log())
+    east.kill()
+    deployment.promote("west", "--confirm-down")
+    eventually("the erasure is undone", lambda: west.get(second.path, staff))
+    assert len(bucket.objects) == 1
+    west.call("DELETE", second.path, staff).require()
+    eventually("the repeated erasure deletes its attachment", lambda: not bucket.objects)
+
+
+@case(witness=False, size=1)
 def archive_and_files(deployment):
     """A conversation that was archived just before the disaster, and its attachment, are at the standby."""
     (east,), (west,) = deployment.east, deployment.west
+    deployment.load('[routing]\nevict_after = "1s"\n')
     customer = Customer(deployment)
     customer.say()
     customer.post(f"{customer.path}/files?name=dot.png", PICTURE)
@@ -175,8 +228,7 @@ def archive_and_files(deployment):
     def objects(node):
         return {path.name for path in (deployment.folder / f"data-{node.number}/archive").rglob("*") if path.is_file()}
 
-    # A conversation can be sealed a minute after it closes.
-    until("the conversation is sealed", lambda: time.sleep(3) or east.run("archive", "seal") and objects(east), 180)
+    eventually("the conversation is sealed", lambda: east.run("archive", "seal") and objects(east))
     assert objects(west) == objects(east)
     deployment.wait_replicated()
     deployment.kill("east")

@@ -75,6 +75,9 @@ class SiteNode(Node):
         response = self.call("GET", path, token)
         return response.json if response and response.ok else {}
 
+    def log(self):
+        return (self.folder / f"node-{self.number}.log").read_text()
+
     def sites(self):
         return self.get("/v1/admin/cluster/sites")
 
@@ -142,6 +145,14 @@ class Deployment(ExitStack):
             node.start()
         for node in self.nodes:
             wait_for(f"{node.admin}/livez", PATIENCE_S)
+
+    def reconfigure(self, **variables):
+        """Restarts all nodes with more environment variables."""
+        for node in self.nodes:
+            node.kill()
+            node.environment |= variables
+        self.repair()
+        self.wait_healthy()
 
     def kill(self, site):
         for node in self.at(site):

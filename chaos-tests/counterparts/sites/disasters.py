@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 import textwrap
 import time
@@ -71,6 +72,8 @@ def witness_stops_a_running_site(deployment):
     assert not any(node.get("/readyz") or node.get(old.path, old.token) for node in deployment.east)
     report = deployment.west[0].sites()["last_promotion"]
     assert report["witnessed"] and any(shard["known_lost_entries"] for shard in report["shards"]), report
+    metrics = wait_for(f"{deployment.witness.admin}/metrics").decode()
+    assert all(part in metrics for part in ['{outcome="granted"}', '{outcome="refused"}', "kaiwa_tls_cert_not_after"]), metrics
     last, first = old.ledger[-1].acknowledged, new.ledger[stalled].acknowledged
     assert last < first, "both sites acknowledged messages"
     lost = old.audit(deployment.west, (point, first))
@@ -80,6 +83,39 @@ def witness_stops_a_running_site(deployment):
     for customer in (old, new):
         customer.wait_for_acks()
         customer.audit(deployment.nodes)
+
+
+def abort(deployment, *flags):
+    customer, (coordinator, observer, straggler) = Customer(deployment, deployment.east).start(), deployment.west
+    deployment.wan.cut("east", "west")
+    words = [coordinator.kaiwa, "site", "promote", "--accept-data-loss", *flags]
+    deployment.callback(subprocess.Popen(words, env=coordinator.environment, stderr=subprocess.DEVNULL).kill)
+    if not deployment.witness:
+        # Without a lease to wait for, only a node that stalls after the two-second survey has begun delays the decision.
+        time.sleep(1)
+        straggler.process.send_signal(signal.SIGSTOP)
+    eventually("the standby closes its replicas", lambda: observer.sites().get("role") == "promoting")
+    if deployment.witness:
+        eventually("the witness refuses leases", lambda: "refusing leases" in deployment.witness.log())
+    deployment.kill("west")
+    deployment.repair()
+    eventually("the old site sees the promotion", lambda: "promoting" in [node["role"] for node in deployment.east[0].sites()["nodes"]])
+    deployment.promote("east", *flags)
+    deployment.rejoin("east")
+    customer.wait_for_acks()
+    customer.audit(deployment.nodes)
+
+
+@case()
+def abort_with_witness(deployment):
+    """Promoting the old site aborts an interrupted promotion that has ended its lease, and loses nothing."""
+    abort(deployment)
+
+
+@case(witness=False)
+def abort_without_witness(deployment):
+    """Promoting the old site, which still serves, releases the standby from an interrupted promotion and loses nothing."""
+    abort(deployment, "--confirm-down")
 
 
 @case(witness=False)

@@ -40,6 +40,15 @@ def commits_stay_local(deployment):
     customer.audit(deployment.nodes)
 
 
+@case(witness=False, size=1)
+def short_heartbeat_is_reported(deployment):
+    """A heartbeat interval below the round trip causes a warning, and replication continues."""
+    deployment.reconfigure(KAIWA_CLUSTER__HEARTBEAT_MS="50")
+    customer = Customer(deployment).start()
+    eventually("the warning", lambda: "set `cluster.heartbeat_ms`" in deployment.east[0].log())
+    customer.audit(deployment.nodes)
+
+
 @case()
 def switchover(deployment):
     """A switchover and the way back lose nothing, and clients are sent to the active site."""

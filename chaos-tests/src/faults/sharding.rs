@@ -24,10 +24,10 @@ const PLAN: &str = "/v1/admin/cluster/balance/tenants";
 const COMMITTED_STEPS: [&str; 3] = ["committed", "activated", "released"];
 /// The steps that only a failed move reaches.
 const ROLLBACK_STEPS: [&str; 3] = ["aborted", "resumed", "discarded"];
-/// How long to wait until a node reaches a step.
-const STEP_TIMEOUT: Duration = Duration::from_secs(45);
-/// How long the balancer may take. It retries an isolation only after a minute.
-const BALANCER_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long an operation may take to reach a step. The tenant grows throughout a run, and the balancer retries an
+/// isolation only after a minute.
+const STEP_TIMEOUT: Duration = Duration::from_secs(180);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const fn kind(name: &'static str, about: &'static str, make: fn() -> Box<dyn Fault>) -> Kind {
     Kind {
@@ -69,6 +69,11 @@ pub(super) const KINDS: &[Kind] = kinds! {
     "isolation", "while the balancer isolates a tenant", Operation::Isolate;
     "balancing", "while the balancer separates two busy tenants", Operation::Balance;
 };
+
+/// Returns whether the named fault adds a shard or moves a tenant.
+pub(crate) fn is_sharding(name: &str) -> bool {
+    KINDS.iter().any(|kind| kind.name == name)
+}
 
 #[derive(Clone, Copy)]
 enum Operation {
@@ -171,7 +176,7 @@ impl Interruption {
                     last.is_ok_and(|last| last["phase"] == "completed" && last["from"] == shared)
                 };
                 testbed
-                    .until("the balancer moves the tenant", BALANCER_TIMEOUT, has_left)
+                    .until("the balancer moves the tenant", STEP_TIMEOUT, has_left)
                     .await?;
                 set_move_above(testbed, 0).await?;
                 set_mode(testbed, TENANT, "auto").await?;
@@ -219,13 +224,26 @@ impl Fault for Interruption {
         }
         self.start(testbed).await?;
         let stopped = || logs.iter().find(|(_, start, log)| has_logged((log, *start), &message));
-        let is_stopped = async |_: &mut Testbed| stopped().is_some();
-        let timeout = match self.operation {
-            Operation::Balance => BALANCER_TIMEOUT,
-            _ => STEP_TIMEOUT,
+        let is_stopped = async |testbed: &mut Testbed| {
+            if stopped().is_some() {
+                return true;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+            // On a busy machine, an election can roll the move back before it reaches the step.
+            if matches!(self.operation, Operation::Move(_))
+                && testbed
+                    .get(&move_path(TENANT))
+                    .await
+                    .is_ok_and(|last| last["phase"] == "rolled_back")
+                && stopped().is_none()
+            {
+                // The next round tries again.
+                let _ = self.start(testbed).await;
+            }
+            false
         };
         // After a timeout the fault has no target, and the run tries it again.
-        let _ = testbed.until(&message, timeout, is_stopped).await;
+        let _ = testbed.until(&message, STEP_TIMEOUT, is_stopped).await;
         let what = match stopped() {
             Some((node, ..)) => Some(self.interrupt(testbed, *node, draw).await?),
             None => None,
@@ -300,7 +318,7 @@ async fn wait_for_move(testbed: &mut Testbed, tenant: TenantId) -> Result<bool> 
             .await
             .is_ok_and(|last| !last["finished_at_ms"].is_null())
     };
-    testbed.until("the move finishes", WAIT_TIMEOUT, is_finished).await?;
+    testbed.until("the move finishes", STEP_TIMEOUT, is_finished).await?;
     Ok(testbed.get(&path).await?["phase"] == "completed")
 }
 

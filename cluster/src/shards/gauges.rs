@@ -1,5 +1,6 @@
 //! Reports shard metrics and monitors this node's clock skew.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use crate::raft::frames::kind;
 use crate::shard::TransferReason;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, Role};
+use crate::transport::NodeId;
 
 /// The interval between clock comparisons with the peers.
 const SKEW_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,6 +25,8 @@ const SKEW_UNKNOWN_INTERVAL: Duration = Duration::from_millis(500);
 /// A node transfers leadership of its shards after this many consecutive checks find its clock too far from the
 /// cluster's.
 const SKEW_STRIKES: u32 = 3;
+/// The number of slow round trips in a row after which a peer counts as distant, and not just busy.
+const SLOW_ROUND_TRIPS: u64 = 10;
 
 pub(super) fn report(inner: &Inner) {
     inner.report_site_metrics();
@@ -77,11 +81,12 @@ pub(super) fn report(inner: &Inner) {
 /// If the skew exceeds the limit, the node corrects its time by that amount. If the skew persists, the node also
 /// transfers leadership of its shards.
 pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
+    let mut slow_links = SlowLinks::default();
     let mut strikes = 0;
     loop {
         // Compare wall clocks rather than log timestamps. Otherwise a log with future timestamps would depose every new
         // leader.
-        let others = peer_clocks(&inner).await;
+        let others = peer_clocks(&inner, &mut slow_links).await;
         // Read the local clock afterward, because an unresponsive peer delays the call above.
         let (wall, at) = (inner.clock.wall_ms(), Instant::now());
         let skew = skew_ms(wall, &others);
@@ -139,9 +144,35 @@ async fn step_down_all(inner: &Inner, skew: i64) {
     }
 }
 
+/// Counts each peer's consecutive round trips that would time out a Raft heartbeat.
+#[derive(Default)]
+struct SlowLinks(BTreeMap<NodeId, u64>);
+
+impl SlowLinks {
+    fn record(&mut self, inner: &Inner, peer: NodeId, round_trip: Duration) {
+        let Some(replica) = inner.replica(ShardId(0)) else {
+            return;
+        };
+        let (heartbeat_ms, round_trip_ms) = (replica.raft.config().heartbeat_interval, round_trip.as_millis() as u64);
+        let count = self.0.entry(peer).or_default();
+        // openraft allows a request three quarters of the interval.
+        *count = if round_trip_ms > heartbeat_ms * 3 / 4 {
+            *count + 1
+        } else {
+            0
+        };
+        if *count == SLOW_ROUND_TRIPS {
+            tracing::warn!(
+                %peer, round_trip_ms, heartbeat_ms,
+                "heartbeats to this peer may time out; set `cluster.heartbeat_ms` to at least 1.5 times the round trip"
+            );
+        }
+    }
+}
+
 /// Returns the wall-clock time of each responding peer in Unix milliseconds, adjusted for network latency and the time
 /// since it responded.
-async fn peer_clocks(inner: &Inner) -> Vec<u64> {
+async fn peer_clocks(inner: &Inner, slow_links: &mut SlowLinks) -> Vec<u64> {
     let peers = inner.identity.get().map(|known| known.nodes).unwrap_or_default();
     let asked = peers
         .into_keys()
@@ -154,12 +185,15 @@ async fn peer_clocks(inner: &Inner) -> Vec<u64> {
             let round_trip = started.elapsed();
             metrics::histogram!("kaiwa_raft_peer_rtt_seconds", "peer" => peer.to_string())
                 .record(round_trip.as_secs_f64());
-            Some((there, started + round_trip / 2))
+            Some((peer, round_trip, there, started + round_trip / 2))
         });
     let answers: Vec<_> = futures::future::join_all(asked).await.into_iter().flatten().collect();
+    for &(peer, round_trip, ..) in &answers {
+        slow_links.record(inner, peer, round_trip);
+    }
     let now = Instant::now();
     answers
         .into_iter()
-        .map(|(there, at)| there + now.duration_since(at).as_millis() as u64)
+        .map(|(_, _, there, at)| there + now.duration_since(at).as_millis() as u64)
         .collect()
 }

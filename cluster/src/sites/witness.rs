@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use metrics::counter;
 use parking_lot::Mutex;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
@@ -111,12 +112,24 @@ impl Handler for Witness {
     fn on_call(&self, _: Caller, _: Purpose, kind: u16, body: Bytes, reply: Reply) {
         // Blocking on the disk is intended: no lease may be granted while a promise is being saved.
         if kind == WITNESS
-            && let Some(request) = decode(&body)
+            && let Some(request) = decode::<WitnessRequest>(&body)
         {
-            match self.respond(request) {
-                Ok(response) => reply.send(codec::encode(&response)),
-                Err(error) => tracing::error!(%error, "cannot save the witness's state"),
-            }
+            let epoch = request.epoch;
+            let outcome = match self.respond(request) {
+                Ok(response) => {
+                    reply.send(codec::encode(&response));
+                    if response.promised <= epoch {
+                        "granted"
+                    } else {
+                        "refused"
+                    }
+                }
+                Err(error) => {
+                    tracing::error!(%error, "cannot save the witness's state");
+                    "failed"
+                }
+            };
+            counter!("kaiwa_site_witness_requests_total", "outcome" => outcome).increment(1);
         }
     }
 
@@ -151,6 +164,11 @@ impl WitnessServer {
     /// Returns the address that the witness listens on.
     pub fn local_addr(&self) -> SocketAddr {
         self.0.local_addr()
+    }
+
+    /// Returns when the TLS certificate expires, in Unix seconds, or `None` without TLS.
+    pub fn certificate_expiry_unix(&self) -> Option<i64> {
+        self.0.not_after_unix()
     }
 
     /// Reloads the TLS certificates for new connections.

@@ -228,7 +228,7 @@ async fn idle_connections_cannot_lock_out_a_node() {
         let (one, _) = start_at(ONE, loopback(), None, incarnation, quick());
         let began = Instant::now();
         connected(&one, &two).await;
-        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+        assert!(began.elapsed() < TIMEOUT / 2, "{:?}", began.elapsed());
         two.set_peers(peer(ONE, one.local_addr()));
         one.stop().await;
     }

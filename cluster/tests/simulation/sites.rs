@@ -29,6 +29,8 @@ pub(crate) enum Scenario {
     Outages,
     /// Runs one promotion without further faults.
     Promotion,
+    /// Interrupts a promotion, and aborts it from the old site.
+    Abort,
     /// Runs all operations under faults.
     Lifecycle,
 }
@@ -68,6 +70,7 @@ impl Sites {
         match scenario {
             Scenario::Outages => self.outages().await,
             Scenario::Promotion => self.disaster(EAST, WEST).await,
+            Scenario::Abort => self.abort().await,
             Scenario::Lifecycle => self.lifecycle().await,
         }
     }
@@ -100,6 +103,38 @@ impl Sites {
             self.settle_at(active).await?;
         }
         self.switch_to(standby).await?;
+        self.check_final_state().await
+    }
+
+    async fn abort(&self) -> CheckResult {
+        let options = PromoteOptions {
+            confirm_down: !self.has_witness,
+            dry_run: false,
+        };
+        let (partition, standby) = (self.cut(&EAST.nodes, &WEST.nodes), self.running(4)?);
+        let frozen = async {
+            while self.role(4) != Some(SiteRole::Promoting) {
+                sleep(Duration::from_millis(1)).await;
+            }
+            if self.has_witness {
+                sleep(LEASE / 2).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = frozen => {}
+            result = standby.promote_site(options) => return Err(format!("the promotion was not interrupted: {result:?}")),
+        }
+        drop(partition);
+        // The history learns of no promotion, so it allows no loss.
+        self.operate(EAST, async |shards| shards.promote_site(options).await)
+            .await?;
+        self.rejoin().await?;
+        self.settle_at(EAST).await?;
+        self.check_final_state().await
+    }
+
+    async fn check_final_state(&self) -> CheckResult {
         self.stop_clients().await;
         until("all replicas are equal", || self.have_converged()).await?;
         NODES.into_iter().try_for_each(|node| self.check_replicas(node))
@@ -152,7 +187,12 @@ impl Sites {
 
     async fn disaster(&self, old: Site, new: Site) -> CheckResult {
         // One standby node falls behind, so the choice of the source matters.
-        let laggard = self.cut(&old.nodes, &[self.any_of(new)]);
+        let laggard = if self.has_faults {
+            self.any_of(new)
+        } else {
+            new.nodes[0]
+        };
+        let laggard = self.cut(&old.nodes, &[laggard]);
         self.pause(300..1_200).await;
         let mut switchover = None;
         drop(laggard);
@@ -215,7 +255,7 @@ impl Sites {
             report.witnessed == self.has_witness,
             "the report is wrong about the witness",
         )?;
-        self.history.lock().promoted(old_epoch, report);
+        self.history.lock().promoted(old_epoch, report)?;
         self.pause(300..1_000).await;
 
         drop((partition, witness_partition, destroyed));

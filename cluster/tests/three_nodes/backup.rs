@@ -9,7 +9,7 @@ use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 
-use super::harness::{Cluster, free_address, propose, propose_each, propose_surely};
+use super::harness::{Cluster, free_address, propose_each, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -75,7 +75,7 @@ async fn restore_recovers_all_acknowledged_commands() {
         cluster.open(node).await;
     }
     cluster.leader(SHARD).await;
-    let next = propose(&cluster.shards(2), SHARD, "afterwards").await.unwrap();
+    let next = propose_surely(&cluster.shards(2), SHARD, "afterwards").await;
     assert_eq!(
         next.reply,
         (acked.len() + 1).to_string(),

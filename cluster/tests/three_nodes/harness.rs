@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,14 @@ use cluster::transport::{NodeId, PeerAddress, certificates};
 use cluster::version::Versions;
 use parking_lot::Mutex;
 
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Timeouts for tests that assert who leads. With the defaults, a stall of 300 ms on a busy machine causes an election.
+pub(crate) const LONG_TIMEOUTS: RaftTimeouts = RaftTimeouts {
+    heartbeat_ms: 100,
+    election_min_ms: 2_000,
+    election_max_ms: 2_500,
+};
 
 /// A state machine that stores the set of applied commands and an order-dependent digest, and writes one row per
 /// command.
@@ -140,6 +148,29 @@ pub(crate) fn free_address() -> SocketAddr {
     cluster::ports::reserve().unwrap()
 }
 
+/// Returns the configuration of a node that keeps its data in a subdirectory of `data`.
+pub(crate) fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
+    Config {
+        node: NodeId(node),
+        data_dir: data.join(node.to_string()),
+        listen: address,
+        advertise: address.into(),
+        peer_addresses: BTreeMap::new(),
+        tls: None,
+        raft: RaftTimeouts::default(),
+        snapshot_entries: 1_000,
+        snapshot_log_bytes: 256 << 20,
+        retained_log_entries: 100,
+        format: 2,
+        reads: Versions::up_to(1),
+        auto_upgrade_after: None,
+        consistency_check_interval: None,
+        erasure_deadline: None,
+        site: None,
+        log_archive_hold_bytes: None,
+    }
+}
+
 pub(crate) struct Node {
     pub config: Config,
     pub shards: Option<Shards>,
@@ -188,6 +219,11 @@ impl Cluster {
         Self::start_with(shard_count, Box::new(change), false).await
     }
 
+    /// Starts a three-node cluster with [`LONG_TIMEOUTS`].
+    pub(crate) async fn start_with_stable_leaders(shard_count: u32) -> Self {
+        Self::start_changed(shard_count, |config| config.raft = LONG_TIMEOUTS).await
+    }
+
     /// Starts a three-node cluster that uses mutual TLS with a newly generated CA.
     pub(crate) async fn start_with_tls(shard_count: u32) -> Self {
         Self::start_with(shard_count, Box::new(|_| {}), true).await
@@ -219,26 +255,12 @@ impl Cluster {
     pub(crate) fn add_config(&mut self, node: u64) {
         let address = free_address();
         let mut config = Config {
-            node: NodeId(node),
-            data_dir: self.root.join(node.to_string()),
-            listen: address,
-            advertise: address.into(),
-            peer_addresses: BTreeMap::new(),
             tls: self.with_tls.then(|| {
                 let addresses = [address.ip().to_string()];
                 certificates::issue_node(&self.root.join("certs"), NodeId(node), &addresses).unwrap()
             }),
-            raft: RaftTimeouts::default(),
-            snapshot_entries: 1_000,
-            snapshot_log_bytes: 256 << 20,
             retained_log_entries: 10,
-            format: 2,
-            reads: Versions::up_to(1),
-            auto_upgrade_after: None,
-            consistency_check_interval: None,
-            erasure_deadline: None,
-            site: None,
-            log_archive_hold_bytes: None,
+            ..config(node, &self.root, address)
         };
         (self.change)(&mut config);
         let (shards, spoil) = (None, Arc::default());
@@ -280,9 +302,12 @@ impl Cluster {
         self.close(3).await;
         self.open_with(3, change).await;
         self.wait("node 3 to follow", || self.status(3, shard).leader).await;
-        self.leader(shard).await;
-        self.shards(1).transfer_leader(shard, NodeId(3)).await.unwrap();
-        assert_eq!(self.leader(shard).await, 3);
+        // A stall can cause another election at any time.
+        let started = Instant::now();
+        while self.leader(shard).await != 3 {
+            assert!(started.elapsed() < DEADLINE, "node 3 does not keep the leadership");
+            self.shards(1).transfer_leader(shard, NodeId(3)).await.unwrap();
+        }
     }
 
     pub(crate) async fn close(&mut self, node: u64) {
@@ -354,6 +379,10 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    pub(crate) async fn wait_until(&self, what: &str, holds: impl Fn() -> bool) {
+        self.wait(what, || holds().then_some(())).await;
     }
 
     pub(crate) async fn wait<T>(&self, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {

@@ -6,7 +6,7 @@ use cluster::error::InitError;
 use cluster::state_machine::ShardId;
 use cluster::transport::{NodeId, PeerAddress};
 
-use super::harness::{Cluster, free_address, propose};
+use super::harness::{Cluster, free_address, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -28,7 +28,7 @@ async fn move_nodes(cluster: &mut Cluster, nodes: &[u64]) {
 /// Checks that the cluster works after an address change. Every node must learn all current addresses and apply the
 /// newly proposed `command`.
 async fn all_is_well(cluster: &Cluster, command: &str) {
-    propose(&cluster.shards(1), SHARD, command).await.unwrap();
+    propose_surely(&cluster.shards(1), SHARD, command).await;
     let addresses = cluster.addresses();
     cluster
         .wait("all addresses", || {
@@ -77,7 +77,7 @@ async fn host_names_are_resolved_and_not_replaced_by_ip_addresses() {
         config.advertise = config.listen.into();
         cluster.open(node).await;
     }
-    propose(&cluster.shards(1), SHARD, "again").await.unwrap();
+    propose_surely(&cluster.shards(1), SHARD, "again").await;
     let nodes = cluster.shards(2).status().nodes;
     assert!(
         nodes.values().all(|at| matches!(at, PeerAddress::Named(..))),

@@ -62,6 +62,7 @@ async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, B
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "moves replicas for a minute: cargo xtask suite failover"]
 async fn replicas_follow_the_placement_policy_and_every_node_serves_them() {
     let mut cluster = Cluster::start_changed(*SHARDS.end(), |config| {
         config.snapshot_entries = 20;

@@ -93,7 +93,7 @@ async fn a_replica_stops_at_an_undecodable_snapshot_whether_received_or_stored()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_refuses_local_and_forwarded_commands_that_would_stop_replicas() {
-    let cluster = Cluster::start(1, 10_000).await;
+    let cluster = Cluster::start_with_stable_leaders(1).await;
     let undecodable = InvalidCommand::Undecodable("malformed data: unknown command".to_owned());
     let too_new = InvalidCommand::VersionNotEnabled { needs: 2, on: 1 };
     for node in 1..=3 {

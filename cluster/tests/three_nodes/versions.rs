@@ -63,7 +63,8 @@ async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
         "an enabled version cannot be lowered"
     );
     propose_surely(&cluster.shards(1), SHARD, "of version 2").await;
-    assert_eq!(cluster.status(1, SHARD).version, 2);
+    let is_enabled = || (1..=3).all(|node| cluster.status(node, SHARD).version == 2);
+    cluster.wait_until("version 2 on every node", is_enabled).await;
 
     // A node that rolls back now stops its replica without losing data, whether it finds the version in its log or in a
     // snapshot.
@@ -118,7 +119,9 @@ async fn new_version_is_enabled_automatically_after_the_delay() {
             [1, 2, 3].into_iter().all(on).then_some(())
         })
         .await;
-    assert_eq!(cluster.shards(1).status().upgrade, None);
+    cluster
+        .wait_until("the upgrade to end", || cluster.shards(1).status().upgrade.is_none())
+        .await;
     let new = Cluster::start_changed(1, |config| config.reads = Versions::up_to(2)).await;
     assert_eq!(
         new.status(1, SHARD).version,
@@ -144,13 +147,13 @@ async fn assert_detected_and_resynced(spoil: Spoil) {
         }
         *cluster.nodes[&odd].spoil.lock() = Some(spoil);
         acked.push(format!("spoiled{round}"));
-        propose_surely(&cluster.shards(1), SHARD, &acked[acked.len() - 1]).await;
-        cluster
-            .wait("the diverged replica to be closed", || {
-                let closed = cluster.shards(odd).closed_shards();
-                (closed.get(&SHARD) == Some(&Closed::Resync)).then_some(())
-            })
-            .await;
+        // The replica is closed only briefly, possibly before the proposal returns.
+        let is_closed = || cluster.shards(odd).closed_shards().get(&SHARD) == Some(&Closed::Resync);
+        let proposer = cluster.shards(1);
+        tokio::join!(
+            propose_surely(&proposer, SHARD, &acked[acked.len() - 1]),
+            cluster.wait_until("the diverged replica to be closed", is_closed)
+        );
         // The other replicas keep serving, and the affected node forwards commands to them.
         acked.push(format!("meanwhile{round}"));
         propose_surely(&cluster.shards(odd), SHARD, &acked[acked.len() - 1]).await;

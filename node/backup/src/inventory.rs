@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow, bail};
 use cluster::state_machine::ShardId;
 use engine::metadata::METADATA_SHARD;
 
+use crate::error::PointInTimeError;
 use crate::log::{self, ArchivedLog};
 use crate::store::Store;
 use crate::window::{ShardHistory, ShardPlan, Window, format_time, intersect};
@@ -51,11 +52,7 @@ impl Inventory {
         }
         if let Some(log) = &log {
             if let Some(other) = timelines.iter().find(|other| **other != log.timeline) {
-                bail!(
-                    "the location has files of different clusters, or from before and after a site promotion (timelines \
-                     {} and {other}): move the files of one to another location",
-                    log.timeline
-                );
+                bail!(PointInTimeError::TimelinesMixed(log.timeline, *other));
             }
             // A head that is read after the listing could count files that the listing lacks.
             for shard in log.shards().await? {
@@ -124,11 +121,8 @@ impl Inventory {
         let is_inside = self.windows().iter().any(|window| window.contains(&target_ms));
         let plan = self.log.clone().zip(plans.collect()).filter(|_| is_inside);
         plan.ok_or_else(|| {
-            anyhow!(
-                "{} is outside the restorable window\n{}",
-                format_time(target_ms),
-                self.describe()
-            )
+            let (time, windows) = (format_time(target_ms), self.describe());
+            PointInTimeError::NotRestorable { time, windows }.into()
         })
     }
 }

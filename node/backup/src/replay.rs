@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use cluster::log_archive::{CommittedEntry, Replay};
 use cluster::state_machine::ShardId;
 use engine::metadata::{ClusterMetadata, SharedMetadata};
@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use routing::ids::TenantId;
 use tokio::runtime::Handle;
 
+use crate::error::PointInTimeError;
 use crate::log::{ArchivedLog, LogFile};
 use crate::objects::{self, TenantObject};
 use crate::progress::Progress;
@@ -96,7 +97,6 @@ impl Replayer {
     /// # Errors
     /// Fails if a shard is missing, or if the target time splits a tenant's move or deletion.
     pub fn finish(&self) -> Result<Vec<TenantObject>> {
-        const ADVICE: &str = "choose a time a few seconds earlier";
         let (metadata, mut cut, mut needed) = (self.metadata(), Cut::default(), Vec::new());
         let mut removed = self.recent_tenants.lock().clone();
         let mut highest = metadata
@@ -114,14 +114,14 @@ impl Replayer {
         for shard in (1..=highest).map(ShardId) {
             ensure!(
                 self.replicas.state(shard).is_some(),
-                "shard {shard} has no backup and no archived log"
+                PointInTimeError::ShardMissing(shard)
             );
         }
-        cut.check(&metadata).map_err(|why| anyhow!("{why}: {ADVICE}"))?;
+        cut.check(&metadata).map_err(PointInTimeError::Inconsistent)?;
         for tenant in removed {
             ensure!(
                 !metadata.tenants.contains_key(&tenant),
-                "tenant {tenant} was being deleted: {ADVICE}"
+                PointInTimeError::Inconsistent(format!("tenant {tenant} was being deleted"))
             );
         }
         Ok(needed)
@@ -139,7 +139,7 @@ async fn read(
             0 => String::new(),
             from_ms => format!(". Times up to {} do not need this file", format_time(from_ms)),
         };
-        io::Error::other(format!("{error:#}{advice}"))
+        io::Error::other(PointInTimeError::LogFileUnreadable(format!("{error:#}{advice}")))
     })?;
     progress.add_object(entries.iter().map(|entry| entry.bytes() as u64).sum());
     Ok(entries)

@@ -170,11 +170,12 @@ impl Archive {
         if self.store().is_shared() || catalog.is_empty() {
             return Ok(());
         }
-        let all = self.0.storage.peers.shards.voters().await;
-        let voters: Vec<NodeId> = all.get(&to).ok_or(EngineError::NoLeader)?.iter().copied().collect();
-        if all.get(&from) == all.get(&to) {
+        let peers = &self.0.storage.peers;
+        let voters = peers.current_voters(to).await.ok_or(EngineError::NoLeader)?;
+        if peers.current_voters(from).await.as_ref() == Some(&voters) {
             return Ok(());
         }
+        let voters = Vec::from_iter(voters);
         for object in catalog.iter() {
             if self.store().get(tenant, object).await.is_err() {
                 self.inventory().mark_suspect(tenant, object.id);

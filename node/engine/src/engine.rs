@@ -589,6 +589,17 @@ impl Engine {
         if leader == self.inner.shards.node() {
             return self.query_locally(tenant, shard, query.clone()).await;
         }
+        self.query_peer(leader, tenant, shard, query).await
+    }
+
+    /// Runs a query on another node's replica.
+    async fn query_peer(
+        &self,
+        peer: NodeId,
+        tenant: TenantId,
+        shard: ShardId,
+        query: &AnyQuery,
+    ) -> Result<AnyOutput, EngineError> {
         let call = codec::encode(&QueryCall {
             tenant,
             shard: shard.0,
@@ -602,7 +613,7 @@ impl Engine {
             false => 3,
         });
         let ask = async |kind| {
-            let reply = shards.call(leader, kind, call.clone(), timeout).await;
+            let reply = shards.call(peer, kind, call.clone(), timeout).await;
             reply.map_err(|_| EngineError::NoLeader)
         };
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());

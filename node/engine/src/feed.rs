@@ -38,6 +38,11 @@ pub struct FeedEvent {
     pub subject: String,
     /// The time of the event, in RFC 3339 format.
     pub time: String,
+    /// The number of site failovers before the event. It is omitted while it is 0. An increase means that the last
+    /// events of the previous timeline may have been undone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub timeline: Option<usize>,
     /// The media type of `data`. Always `application/json`.
     pub datacontenttype: &'static str,
     /// The payload, which depends on `type`. The document's `webhooks` have a schema for each type.
@@ -82,8 +87,11 @@ impl Feed {
 
     /// Returns an event's ID. An event that survives a promotion keeps it, so that receivers recognize a redelivery.
     fn event_id(&self, number: u64, at_ms: u64) -> String {
-        let timeline = self.promotions.partition_point(|promoted_ms| *promoted_ms <= at_ms);
-        format!("{}-{number}", self.prefix(timeline))
+        format!("{}-{number}", self.prefix(self.timeline_at(at_ms)))
+    }
+
+    fn timeline_at(&self, at_ms: u64) -> usize {
+        self.promotions.partition_point(|promoted_ms| *promoted_ms <= at_ms)
     }
 
     /// Returns the timeline and event number in a cursor, or `None` if the cursor has another cluster ID, for example
@@ -201,6 +209,7 @@ impl Feed {
             kind,
             subject,
             time: written(record.at_ms),
+            timeline: Some(self.timeline_at(record.at_ms)).filter(|timeline| *timeline > 0),
             datacontenttype: "application/json",
             data,
         }

@@ -48,6 +48,7 @@ pub mod rpc;
 mod samples;
 pub mod secrets;
 pub mod service;
+pub mod shared_bucket;
 pub mod sites;
 pub mod store;
 pub mod subscriptions;

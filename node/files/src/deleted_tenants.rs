@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use engine::shared_bucket::may_delete_shared;
 
 use crate::FileService;
 
@@ -18,7 +19,7 @@ pub(crate) async fn run(engine: Engine, files: Arc<FileService>) {
         tokio::time::sleep(INTERVAL).await;
         let metadata = engine.metadata();
         for &tenant in metadata.deleted.keys() {
-            if empty.contains(&tenant) {
+            if empty.contains(&tenant) || !may_delete_shared(&engine, tenant).await {
                 continue;
             }
             match store.remove_tenant(tenant).await {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::executor::CommandExecutor;
+use engine::shared_bucket::may_delete_shared;
 use engine::store::tables::FileRef;
 use engine::{Engine, query};
 use routing::command::Command;
@@ -44,7 +45,7 @@ pub async fn run(engine: Engine, files: Arc<FileService>) {
                 cleanups.insert(tenant, last);
                 continue;
             }
-            let result = delete_erased_files(&engine, &files, tenant).await;
+            let result = delete_erased_files(&engine, &files, tenant, || may_delete_shared(&engine, tenant)).await;
             if let Err(error) = &result {
                 let why = format!("{error:#}");
                 tracing::warn!(%tenant, why, "failed to delete the files of erased conversations; will retry");
@@ -57,17 +58,25 @@ pub async fn run(engine: Engine, files: Arc<FileService>) {
 
 /// Deletes all files of a tenant's erased conversations from the cluster and from the object store.
 ///
+/// `may_delete_objects` is called before each batch of deletions from the object store, and can postpone them.
+///
 /// # Errors
 ///
-/// Returns an error if the cluster or the object store is unavailable. The next call deletes the remaining files.
-pub async fn delete_erased_files(
+/// Returns an error if the cluster or the object store is unavailable, or if deletions were postponed. The next call
+/// deletes the remaining files.
+pub async fn delete_erased_files<F: Future<Output = bool>>(
     core: &dyn CommandExecutor,
     service: &FileService,
     tenant: TenantId,
+    may_delete_objects: impl Fn() -> F,
 ) -> anyhow::Result<()> {
     let (mut after, mut store_error) = (None, None);
     loop {
         let page = core.query(tenant, query::ErasedFiles { after }).await?;
+        let has_objects = service.store.is_some() && !page.files.is_empty();
+        if has_objects && store_error.is_none() && !may_delete_objects().await {
+            store_error = Some(anyhow::anyhow!("the standby site has not received the erasure"));
+        }
         let mut files = Vec::new();
         for file in page.files {
             if store_error.is_none() {

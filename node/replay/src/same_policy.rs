@@ -333,6 +333,7 @@ fn same(what: &str, of: &[Treatment]) {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn replay_reproduces_metrics_for_each_action() {
     for one in everything() {
         same(one.0, &[one, ("served", |_| {})]);

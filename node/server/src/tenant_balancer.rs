@@ -2,13 +2,17 @@
 //!
 //! Cooldowns and running moves are in the metadata, so a new leader continues where the last one stopped.
 
+#[cfg(test)]
+mod simulation;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::tenant_balancer::plan;
+use api::tenant_balancer::{PlannedMove, TenantPlan, plan};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use engine::Engine;
+use engine::metadata::ClusterMetadata;
 use runtime::error::EngineError;
 use runtime::{clock, metrics};
 use tokio::time::Instant;
@@ -21,6 +25,13 @@ const STABLE_FOR: Duration = Duration::from_secs(30);
 struct Imbalance {
     nodes: BTreeSet<NodeId>,
     since: Instant,
+}
+
+/// The next step of a plan.
+enum Action {
+    /// Raises the number of tenant shards to this count.
+    Grow(u32),
+    Move(PlannedMove),
 }
 
 /// Moves tenants, one at a time, until the future is dropped.
@@ -43,25 +54,40 @@ async fn step(engine: &Engine, imbalance: &mut Option<Imbalance>) -> Result<(), 
     let metadata = engine.metadata();
     let planned = plan(&survey, &traffic, &metadata, clock::now_ms());
     metrics::balancer_planned_moves(planned.moves.len());
-    let nodes: BTreeSet<NodeId> = traffic.into_keys().collect();
+    let nodes = traffic.into_keys().collect();
+    match decide(planned, nodes, &metadata, imbalance, Instant::now()) {
+        Some(Action::Grow(count)) => {
+            engine.add_shards(count).await?;
+            tracing::info!(shard = count, "the balancer is adding a shard for an isolated tenant");
+        }
+        Some(Action::Move(next)) => {
+            engine.start_move(next.tenant, ShardId(next.to), next.reason).await?;
+            tracing::info!(tenant = %next.tenant, to = next.to, why = %next.explanation, "the balancer is moving a tenant");
+        }
+        None => {}
+    }
+    Ok(())
+}
+
+/// Returns the step that is due, if any. `nodes` are those whose reports the plan is based on.
+fn decide(
+    planned: TenantPlan,
+    nodes: BTreeSet<NodeId>,
+    metadata: &ClusterMetadata,
+    imbalance: &mut Option<Imbalance>,
+    now: Instant,
+) -> Option<Action> {
     let earlier = imbalance.take().filter(|earlier| earlier.nodes == nodes);
-    let since = earlier.map_or_else(Instant::now, |earlier| earlier.since);
+    let since = earlier.map_or(now, |earlier| earlier.since);
     *imbalance = (!planned.moves.is_empty()).then_some(Imbalance { nodes, since });
     if metadata.balancer.disabled || metadata.moves.values().any(|last| !last.phase.is_finished()) {
-        return Ok(());
+        return None;
     }
     if let Some(count) = planned.grow_to
         && metadata.growth.pending.is_none()
     {
-        engine.add_shards(count).await?;
-        tracing::info!(shard = count, "the balancer is adding a shard for an isolated tenant");
-    } else if let Some(next) = planned.moves.first()
-        && (next.reason == "isolation" || since.elapsed() >= STABLE_FOR)
-    {
-        engine
-            .start_move(next.tenant, ShardId(next.to), next.reason.clone())
-            .await?;
-        tracing::info!(tenant = %next.tenant, to = next.to, why = %next.explanation, "the balancer is moving a tenant");
+        return Some(Action::Grow(count));
     }
-    Ok(())
+    let next = planned.moves.into_iter().next()?;
+    (next.reason == "isolation" || now - since >= STABLE_FOR).then_some(Action::Move(next))
 }

@@ -1,20 +1,35 @@
 //! Runs a [witness](cluster::sites::witness) process.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use cluster::descriptors::Descriptors;
 use cluster::sites::witness::WitnessServer;
+use gateway::listener::{ListenerLimits, serve};
 use routing::command::FORMAT;
+use runtime::certificate::{BETWEEN_NODES, CertificateMonitor};
 use runtime::config::NodeConfig;
+use runtime::metrics;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
-use crate::{StopCondition, wait_for_shutdown};
+use crate::{StopCondition, bind, wait_for_shutdown};
 
-/// Runs a witness until it receives SIGINT or SIGTERM. SIGHUP reloads its certificates.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// Runs a witness until it receives SIGINT or SIGTERM. SIGHUP reloads its certificates. It serves `/metrics` and
+/// `/livez` on `node.admin_listen`.
 ///
 /// # Errors
-/// Fails if the data directory or the certificates cannot be read, or the address cannot be bound.
+/// Fails if the data directory or the certificates cannot be read, or an address cannot be bound.
 pub async fn run(config: NodeConfig) -> Result<()> {
     let node = &config.node;
     let mut hangups = signal(SignalKind::hangup())?;
+    metrics::install().context("failed to install the metrics recorder")?;
+    let admin_listener = bind(node.admin_listen).await.context("node.admin_listen")?;
     let witness = WitnessServer::start(
         node.id,
         FORMAT,
@@ -23,17 +38,33 @@ pub async fn run(config: NodeConfig) -> Result<()> {
         &node.data_dir,
     )
     .context("the witness cannot start")?;
+    let stop = CancellationToken::new();
+    let limits = ListenerLimits::admin(&config.limits, Descriptors::raise());
+    tokio::spawn(serve(admin_listener, admin_router(), limits, stop.clone()));
     tracing::info!(id = %node.id, address = %node.cluster_listen, "the witness is up");
     let mut shutdown = std::pin::pin!(wait_for_shutdown(StopCondition::default()));
+    let mut certificate = CertificateMonitor::new(BETWEEN_NODES);
     loop {
+        if let Some(expiry) = witness.certificate_expiry_unix() {
+            certificate.report_expiry(expiry);
+        }
         tokio::select! {
             () = &mut shutdown => break,
+            () = tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL) => {}
             _ = hangups.recv() => match witness.renew_certificates() {
                 Ok(()) => tracing::info!("reloaded the certificates"),
                 Err(error) => tracing::error!(%error, "failed to reload the certificates; the previous ones stay in use"),
             },
         }
     }
+    stop.cancel();
     witness.stop().await;
     Ok(())
+}
+
+fn admin_router() -> Router {
+    let render = || async { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics::render()) };
+    Router::new()
+        .route("/metrics", get(render))
+        .route("/livez", get(|| async { "ok" }))
 }

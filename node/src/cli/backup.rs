@@ -125,7 +125,7 @@ impl DamagedArg {
             Err(error) if error.is::<DamagedCopy>() => {
                 ensure!(
                     self.skip_damaged,
-                    "{error:#}. To continue without this object, add --skip-damaged"
+                    "{error:#}. To continue without this object, add --skip-damaged (object_unreadable)"
                 );
                 warn(&format!("skipped an archive object: {error}"));
                 Ok(None)
@@ -831,7 +831,7 @@ fn find_tenant(directory: &ClusterMetadata, wanted: &str) -> Result<TenantId, Cl
             let names: Vec<&str> = directory.tenants.values().map(|place| place.name.as_str()).collect();
             let names = names.join("`, `");
             Err(CliError::Failed(anyhow!(
-                "the backup has no tenant `{wanted}`; its tenants are `{names}`"
+                "the backup has no tenant `{wanted}`; its tenants are `{names}` (tenant_not_in_backup)"
             )))
         }
         _ => Err(CliError::Usage(format!(

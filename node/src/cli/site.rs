@@ -44,7 +44,7 @@ pub(super) enum SiteCommand {
     },
     /// Promote the site of the node at `--admin` after the active site is lost, and report what may be lost.
     ///
-    /// Run the command again to resume an interrupted promotion.
+    /// Run the command again to resume an interrupted promotion. To abort one, promote the old site instead.
     Promote {
         /// Promote the site even though recent writes may be lost. Without this flag, the command only prints the report
         #[arg(long)]

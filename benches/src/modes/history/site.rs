@@ -98,7 +98,7 @@ impl Site {
             );
         }
         let archive = options.bucket.as_ref().map(|url| format!("[archive]\nurl = {url:?}\n"));
-        let cluster = LocalCluster::start(LocalOptions {
+        let cluster = crate::access::start_unthrottled(LocalOptions {
             log: "warn".to_owned(),
             more: format!("{RAISED_LIMITS}{}", archive.unwrap_or_default()),
             ..LocalOptions::new(&options.binary, dir, 1)

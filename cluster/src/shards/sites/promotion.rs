@@ -35,7 +35,8 @@ impl Shards {
     /// Makes this node's site the active one without the other site, and waits until every shard is available.
     ///
     /// Each shard continues from the site's most advanced replica, and later entries are lost. Repeating the call resumes
-    /// an interrupted promotion, or returns the report of a completed one.
+    /// an interrupted promotion, or returns the report of a completed one. Calling it at the old site instead aborts an
+    /// undecided promotion, and fences the site that attempted it.
     ///
     /// # Errors
     ///
@@ -143,6 +144,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Fails if the cluster is available, unless that is due to a promotion of this site, whose report is returned.
+    /// The active site may also be promoted to abort an unfinished promotion.
     async fn check_needed(&self) -> Result<Option<PromotionReport>, SiteError> {
         let own_plan = self
             .known
@@ -158,15 +160,16 @@ impl<'a> Attempt<'a> {
         // A shard that is still being added has no leader, which is no reason to fence a site.
         let (state, mut shards) = (&self.known.sites, self.known.shards.clone());
         shards.retain(|shard| state.is_sole_site || *shard == ShardId(0) || state.used_shards.contains(shard));
-        match (self.leaders(&nodes, &shards, patience).await, own_plan) {
-            (None, _) => Ok(None),
-            (Some(leaders), Some(plan)) if leaders.is_subset(&self.local) => {
-                // Only a new epoch releases a node that has promised one.
-                let is_complete = self.epoch.number == plan.epoch.number + 1
-                    && self.reachable.values().all(|node| node.promised <= plan.epoch);
-                Ok(is_complete.then(|| plan.report.clone()))
-            }
-            (Some(_), _) => Err(SiteError::ActiveSiteAvailable),
+        let Some(leaders) = self.leaders(&nodes, &shards, patience).await else {
+            return Ok(None);
+        };
+        // Only a new epoch releases a node or a witness that has promised one.
+        let has_open_promise = self.epoch.number > state.epoch().number + 1
+            || self.reachable.values().any(|node| node.promised > state.epoch());
+        match (leaders.is_subset(&self.local), own_plan) {
+            (true, _) if has_open_promise => Ok(None),
+            (true, Some(plan)) => Ok(Some(plan.report.clone())),
+            _ => Err(SiteError::ActiveSiteAvailable),
         }
     }
 

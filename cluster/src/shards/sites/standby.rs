@@ -22,11 +22,21 @@ use crate::transport::{NodeId, PeerAddress};
 const RETAIN_FOR: Duration = Duration::from_secs(15 * 60);
 
 impl Shards {
+    /// Returns whether another site could be promoted. A site that a promotion has left behind cannot, until it rejoins.
+    pub fn has_standby(&self) -> bool {
+        let inner = &self.inner;
+        let is_sole_site = inner.site_state(|state| {
+            let promoted = state.newest_plan().map(|plan| plan.report.site.as_str());
+            state.is_sole_site && state.closed().is_none() && promoted == inner.sites.name()
+        });
+        !is_sole_site && inner.all_nodes().into_iter().any(|node| inner.sites.is_remote(node))
+    }
+
     /// Waits until the shard's committed entry at `index` would survive any promotion. Returns `false` after
-    /// `timeout`, and `true` at once if the cluster has no other site. Any node can call this.
+    /// `timeout`, and `true` at once if there is no [standby](Self::has_standby). Any node can call this.
     pub async fn wait_for_standby(&self, shard: ShardId, index: u64, timeout: Duration) -> bool {
         let inner = &self.inner;
-        if !inner.all_nodes().into_iter().any(|node| inner.sites.is_remote(node)) {
+        if !self.has_standby() {
             return true;
         }
         let request = Request::IsOnStandby(inner.site_state(SiteState::epoch), shard, index);

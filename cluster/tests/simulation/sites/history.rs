@@ -60,8 +60,14 @@ impl History {
         Ok(())
     }
 
-    pub(super) fn promoted(&mut self, old_epoch: u64, report: PromotionReport) {
+    /// Records a promotion, and checks that it kept what the standby had confirmed.
+    pub(super) fn promoted(&mut self, old_epoch: u64, report: PromotionReport) -> CheckResult {
+        let mut confirmed = self.on_standby.iter().map(|command| self.acknowledged[command]);
+        if let Some(at) = confirmed.find(|at| at.epoch == old_epoch && at.index > report.shards[&at.shard].last_index) {
+            return Err(format!("durability: the promotion lost {at:?}, which the standby had"));
+        }
         self.promotions.insert(old_epoch, report);
+        Ok(())
     }
 
     pub(super) fn fenced(&mut self, epoch: u64) {

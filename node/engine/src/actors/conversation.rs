@@ -14,6 +14,7 @@ use cluster::transport::NodeId;
 use protocol::inbox::ViewerActivity;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, Reader};
+use routing::event::Phase;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
@@ -166,6 +167,15 @@ impl Conversation {
         }
     }
 
+    fn customer_left(&self) {
+        let (state, conversation) = (self.leader.state.read(), self.conversation);
+        let view = state.tenant(self.tenant).and_then(|of| of.conversation(conversation));
+        // Most customers leave after the conversation has closed, when the command would change nothing.
+        if view.is_none_or(|view| view.phase != Phase::Closed) {
+            self.leader.propose(self.tenant, Command::CustomerLeft { conversation });
+        }
+    }
+
     fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.linger = None;
         match state.effects.get_mut(&effect.destination) {
@@ -290,12 +300,7 @@ impl Actor for Conversation {
             ConversationMessage::CustomerGraceOver(absence) => {
                 if absence == state.absences && state.customers() == 0 {
                     self.customer_seen.store(false, Ordering::Relaxed);
-                    self.leader.propose(
-                        self.tenant,
-                        Command::CustomerLeft {
-                            conversation: self.conversation,
-                        },
-                    );
+                    self.customer_left();
                     self.report_if_idle(state);
                 }
             }

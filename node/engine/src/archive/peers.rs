@@ -15,6 +15,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use routing::archive::ArchiveObject;
 use routing::ids::TenantId;
+use runtime::limits::QUERY_DEADLINE;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -98,6 +99,24 @@ impl Peers {
         let mut replicas = self.shards.status().shards.into_iter();
         let replica = replicas.find(|replica| Some(replica.shard) == shard);
         replica.map(|replica| replica.voters).unwrap_or_default()
+    }
+
+    /// Returns the voters of any shard, or `None` if its leader does not respond.
+    pub(super) async fn current_voters(&self, shard: ShardId) -> Option<BTreeSet<NodeId>> {
+        if !self.shards.is_here(shard) {
+            // This poll omits a leader that takes more than a second to respond, so a local replica is preferred.
+            return self.shards.voters().await.remove(&shard);
+        }
+        self.shards.read_barrier(shard, QUERY_DEADLINE).await.ok()?;
+        let mut replicas = self.shards.status().shards.into_iter();
+        let replica = replicas.find(|replica| replica.shard == shard)?;
+        Some(replica.voters.into_iter().collect())
+    }
+
+    /// Returns whether this node has a replica of the shard that the tenant is leaving.
+    pub(super) fn is_move_source(&self, tenant: TenantId) -> bool {
+        let source = self.metadata.read().running_move(tenant).map(|running| running.from);
+        source.is_some_and(|source| self.shards.is_here(ShardId(source)))
     }
 
     /// Returns the reachable replicas of a tenant's shard at the standby site.

@@ -126,6 +126,10 @@ impl Storage {
         if !self.root.is_shared() {
             let (voters, mut others) = (self.peers.voters(tenant), self.peers.nodes());
             others.retain(|node| !voters.contains(node) && *node != self.peers.shards.node());
+            if voters.is_empty() {
+                // Any node may be a voter.
+                return Ok((others.into_iter().map(Place::Peer).collect(), 0));
+            }
             let peers = self.peers.other_voters(tenant).into_iter().map(Place::Peer);
             // A majority has stored each object, so a minority cannot hide all copies.
             let tolerated = voters.len().saturating_sub(1) / 2;
@@ -163,8 +167,9 @@ impl Storage {
                 Err(_) => {}
             }
         }
-        if !self.root.is_shared() && self.peers.voters(tenant).is_empty() {
-            // A new replica would otherwise give the object up as lost, and be promoted without it.
+        if !self.root.is_shared() && self.peers.voters(tenant).is_empty() && !self.peers.is_move_source(tenant) {
+            // A new replica would otherwise give the object up as lost, and be promoted without it. The source of a
+            // move may never learn the voters, and must be able to finish without a lost object.
             return Err(ArchiveError::unavailable(
                 object.id,
                 "the shard's voters are not known yet",

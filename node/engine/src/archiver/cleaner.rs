@@ -16,6 +16,7 @@ use super::fetcher::is_responsible;
 use super::{RETRY_DELAY, Settings, TICK, report_failure};
 use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
+use crate::shared_bucket::may_delete_shared;
 
 /// The longest interval between listings of a tenant's objects.
 const LIST_INTERVAL: Duration = Duration::from_secs(3600);
@@ -206,12 +207,13 @@ impl Cleanup {
     }
 }
 
-/// Deletes objects that no catalog lists. Returns `false` without deleting any while a backup runs.
+/// Deletes objects that no catalog lists. Returns `false` without deleting any while a backup runs, or while a
+/// standby site may need them.
 async fn delete(engine: &Engine, tenant: TenantId, ids: &[ObjectId]) -> anyhow::Result<bool> {
     if !ids.is_empty() && engine.archive().is_store_held().await {
         return Ok(false);
     }
-    if !ids.is_empty() && engine.archive().store().is_shared() && !crate::sites::may_delete_shared(engine.shards()) {
+    if !ids.is_empty() && engine.archive().store().is_shared() && !may_delete_shared(engine, tenant).await {
         return Ok(false);
     }
     for id in ids {

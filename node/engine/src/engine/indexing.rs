@@ -7,16 +7,17 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use cluster::state_machine::ShardId;
 use cluster::status::ClusterId;
+use cluster::transport::NodeId;
 use routing::ids::TenantId;
 use routing::keys::Keys;
 use runtime::error::EngineError;
 use runtime::metrics;
 use search::{SearchError, SearchIndex};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Engine;
 use crate::index::ReplicaSource;
-use crate::query::{AnyOutput, AnyQuery, Replica};
+use crate::query::{AnyOutput, AnyQuery, IndexStatus, Query, Replica};
 
 /// The interval between attempts to open the index.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +29,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 const ORPHAN_GRACE: Duration = Duration::from_secs(600);
 /// The longest delay before the first purge, so that frequent restarts cannot postpone it forever, and before a retry.
 const EARLY_PURGE_DELAY: Duration = Duration::from_secs(600);
+/// How long a query waits for a peer to describe its index.
+const PEER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The erasure deadline of a cluster that has none.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(86_400);
 
@@ -180,7 +183,37 @@ impl Engine {
         if !self.indexes(shard) {
             return Err(EngineError::NoLeader);
         }
-        self.inner.indexer.answer(self, tenant, &query).await
+        let indexer = &self.inner.indexer;
+        // A move can leave most replicas without an index at once. Those that also had the source still have theirs.
+        if self.metadata().moves.contains_key(&tenant)
+            && !indexer.is_shared()
+            && !indexer.is_built(tenant)
+            && IndexStatus::from_any(&query).is_none()
+            && let Some(peer) = self.peer_with_index(tenant, shard).await
+            && let Ok(output) = self.query_peer(peer, tenant, shard, &query).await
+        {
+            return Ok(output);
+        }
+        indexer.answer(self, tenant, &query).await
+    }
+
+    /// Returns another voter of the shard that has a complete index of the tenant.
+    async fn peer_with_index(&self, tenant: TenantId, shard: ShardId) -> Option<NodeId> {
+        let replicas = self.shards().status().shards;
+        let voters = replicas.into_iter().find(|replica| replica.shard == shard)?.voters;
+        let status: AnyQuery = IndexStatus { rebuild: false }.into();
+        for peer in voters {
+            if peer != self.shards().node()
+                && let Ok(Ok(output)) =
+                    timeout(PEER_STATUS_TIMEOUT, self.query_peer(peer, tenant, shard, &status)).await
+                && IndexStatus::unwrap_output(output).is_ok_and(|report| {
+                    report.documents.is_some() && report.rebuild_percent.is_none() && report.error.is_none()
+                })
+            {
+                return Some(peer);
+            }
+        }
+        None
     }
 }
 

@@ -83,6 +83,15 @@ impl Indexer {
         self.index().is_some_and(|index| index.is_shared())
     }
 
+    /// Returns whether this node has opened the tenant's index and is not rebuilding it. This holds whenever
+    /// [`Self::report`] has document counts and no rebuild, so two nodes never refer a query to each other.
+    pub(crate) fn is_built(&self, tenant: TenantId) -> bool {
+        let state = self.tenant(tenant);
+        let is_counted = state.documents.lock().is_some();
+        let status = state.status.borrow();
+        (status.is_valid || is_counted) && status.progress.rebuild_percent.is_none()
+    }
+
     pub(super) fn tenant(&self, tenant: TenantId) -> Arc<TenantIndex> {
         let mut tenants = self.tenants.lock();
         Arc::clone(

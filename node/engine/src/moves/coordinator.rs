@@ -241,7 +241,7 @@ impl Coordinator<'_> {
         self.record.pause_ms = self.record.pause_ms.or(pause_ms);
         self.advance(MovePhase::Committed).await?;
         self.port.reached("activated").await?;
-        self.port.copy_archive().await?;
+        self.port.copy_archive().await.context("handing over the archive")?;
         self.port.wait_for_standby().await?;
         self.step(self.record.from, Step::Release).await?;
         self.port.reached("released").await?;

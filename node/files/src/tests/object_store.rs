@@ -263,7 +263,8 @@ async fn erasure_frees_the_files() {
     for settings in [settings::blank().files, with_store] {
         let (rig, path) = rig(&settings).await;
         let files = FileService::new(&settings).unwrap();
-        let clean = async || crate::erased::delete_erased_files(&*rig.node, &files, OWN_TENANT).await;
+        let clean =
+            async || crate::erased::delete_erased_files(&*rig.node, &files, OWN_TENANT, || async { true }).await;
         let used = || rig.node.state.read().tenant(OWN_TENANT).unwrap().files_bytes();
         let stored = || {
             let tables = [tables::FILES, tables::FILE_PARTS, tables::STORED_FILES];
@@ -288,6 +289,9 @@ async fn erasure_frees_the_files() {
             .await
             .ok();
         if files.store.is_some() {
+            let postponed = crate::erased::delete_erased_files(&*rig.node, &files, OWN_TENANT, || async { false });
+            assert!(postponed.await.is_err());
+            assert!(!store.objects.lock().is_empty());
             store.is_away.store(true, Ordering::Relaxed);
             assert!(clean().await.is_err());
             store.is_away.store(false, Ordering::Relaxed);

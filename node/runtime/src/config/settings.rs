@@ -120,7 +120,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(10, 10_000, |d, v| d.config.cluster.raft.heartbeat_ms = v),
         default: "100",
         needed: false,
-        doc: "Interval between a Raft leader's heartbeats, in milliseconds.",
+        doc: "Interval between a Raft leader's heartbeats, in milliseconds. Use at least 1.5 times the longest round \
+              trip between nodes.",
     },
     Setting {
         section: "cluster",

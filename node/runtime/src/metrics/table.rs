@@ -724,6 +724,10 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_site_witness_reachable",
         "1 if the witness responds to this node.",
     ),
+    counter(
+        "kaiwa_site_witness_requests_total",
+        "Lease requests, by outcome: granted, refused, failed. Only the witness reports it.",
+    ),
     gauge(
         "kaiwa_site_lease_remaining_seconds",
         "Time left on this node's lease. Reported only with a witness.",

@@ -175,7 +175,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("template_required", &[422], No, "The messaging service delivers only templates to customers who have not written."),
     ("templates_unavailable", &[422], Later, "The messaging service did not return the account's message templates."),
     ("templates_unsupported", &[422], No, "The channel has no message templates."),
-    ("tenant_throttled", &[429], Yes, "The tenant sends so many commands that it slows down other tenants on its shard."),
+    ("tenant_throttled", &[429], Yes, "The tenant sends so many commands that it slows down other tenants."),
     ("token_expired", &[401], No, "The token has expired."),
     ("token_invalid", &[401, 422], No, "The token is malformed, or its signature or claims are invalid."),
     ("too_fast", &[429], Yes, "The campaign is sending faster than the agents could handle the replies."),

@@ -3,11 +3,13 @@
 //! A tenant floods its shard if its rate has surged while its neighbors' latency has risen. Latency alone, as from a
 //! slow disk, and a surge alone throttle nobody. The limit then probes for spare capacity: it rises slowly while the
 //! neighbors' latency is normal, and falls quickly while it is not.
+//!
+//! Shards share CPUs and disks, so an isolated tenant keeps the tenants of its previous shard as its neighbors.
 
 use std::collections::BTreeMap;
 
 use cluster::transport::NodeId;
-use engine::metadata::{ClusterMetadata, TenantRecord};
+use engine::metadata::{ClusterMetadata, PlacementMode, TenantRecord};
 use engine::traffic::{TenantLimits, TrafficSurvey};
 use routing::ids::TenantId;
 use runtime::metrics;
@@ -15,9 +17,13 @@ use runtime::metrics;
 /// A rate or latency is elevated if it exceeds its usual value by this factor.
 const ELEVATED: f64 = 1.5;
 /// A limit rises only while the neighbors' latency is within this factor of the usual one.
-const RELAXED: f64 = 1.1;
-/// The bounds of a shard's usual latency, in milliseconds. Less is harmless, and more is never normal.
-const USUAL_LATENCY_MS: (f64, f64) = (5.0, 150.0);
+const RELAXED: f64 = 1.25;
+/// A limit is halved while the neighbors' latency exceeds the usual one by this factor.
+const SEVERE: f64 = 2.0;
+/// The bounds of a shard's usual latency, in milliseconds. Less is noise, and more is never normal.
+const USUAL_LATENCY_MS: (f64, f64) = (2.0, 150.0);
+/// The neighbors' latency up to which no tenant becomes throttled, in milliseconds.
+const HARMLESS_MS: f64 = 7.5;
 /// The share of its shard's commands from which a tenant can be responsible for the latency.
 const SHARE_MIN: f64 = 0.25;
 /// The number of calm rounds over which the usual values are averaged.
@@ -26,7 +32,7 @@ const MEMORY: u32 = 300;
 const THROTTLE_AFTER: u32 = 3;
 /// The rounds in which a tenant is held back before it is isolated.
 const ISOLATE_AFTER: u32 = 60;
-/// The rounds in which a tenant stays well below its limit before that is lifted.
+/// The rounds in which a tenant stays well below its limit, or its neighbors send nothing, before the limit is lifted.
 const RELEASE_AFTER: u32 = 10;
 /// The factor by which a limit rises per round. One that was halved by mistake recovers long before isolation.
 const INCREASE: f64 = 1.05;
@@ -91,11 +97,18 @@ struct TenantState {
     flooding_rounds: u32,
     held_rounds: u32,
     quiet_rounds: u32,
+    /// The rounds since a neighbor last completed a command.
+    lone_rounds: u32,
 }
 
 impl TenantState {
     /// `slowdown` is the neighbors' latency divided by the usual one, or `None` if they sent nothing.
     fn update(&mut self, sample: Sample, is_surging: bool, slowdown: Option<f64>, floor: f64) {
+        self.lone_rounds = if slowdown.is_some() { 0 } else { self.lone_rounds + 1 };
+        if self.lone_rounds >= RELEASE_AFTER {
+            // Otherwise the rare background commands of an idle neighbor would add up to a flood.
+            return self.release();
+        }
         let Some(limit) = self.limit else {
             self.flooding_rounds = match slowdown {
                 Some(slowdown) if is_surging && slowdown > ELEVATED => self.flooding_rounds + 1,
@@ -106,7 +119,7 @@ impl TenantState {
             return;
         };
         let next = match slowdown {
-            Some(slowdown) if slowdown > ELEVATED => limit / 2.0,
+            Some(slowdown) if slowdown > SEVERE => limit / 2.0,
             Some(slowdown) if slowdown > RELAXED => limit * 0.9,
             _ => limit * INCREASE,
         };
@@ -129,6 +142,14 @@ impl TenantState {
             ..Self::default()
         };
     }
+}
+
+/// Returns the shard whose tenants are protected from this one.
+fn neighborhood(record: &TenantRecord, metadata: &ClusterMetadata) -> u32 {
+    let residents = metadata.tenants.values().filter(|other| other.shard == record.shard);
+    let is_isolated = metadata.balancer.mode(record.tenant) == PlacementMode::Isolated && residents.count() == 1;
+    let isolation = metadata.moves.get(&record.tenant).filter(|_| is_isolated);
+    isolation.map_or(record.shard, |last| last.from)
 }
 
 /// The usual rates and latencies, and the current limits.
@@ -156,7 +177,8 @@ impl FloodController {
         let mut shards = BTreeMap::<u32, Vec<_>>::new();
         for record in metadata.tenants.values() {
             let sample = Sample::of(record.tenant, reports);
-            shards.entry(record.shard).or_default().push((record, sample));
+            let shard = neighborhood(record, metadata);
+            shards.entry(shard).or_default().push((record, sample));
         }
         for (shard, samples) in shards {
             self.observe_shard(shard, &samples, f64::from(metadata.balancer.throttle_above));
@@ -184,9 +206,12 @@ impl FloodController {
             _ => usual.value.clamp(USUAL_LATENCY_MS.0, USUAL_LATENCY_MS.1),
         };
         let slowdown = neighbors.latency_ms().map(|latency_ms| latency_ms / usual_ms);
+        let is_harmless = neighbors
+            .latency_ms()
+            .is_some_and(|latency_ms| latency_ms <= HARMLESS_MS);
         let is_calm = total
             .latency_ms()
-            .is_none_or(|latency_ms| latency_ms <= usual_ms * ELEVATED);
+            .is_none_or(|latency_ms| latency_ms <= HARMLESS_MS.max(usual_ms * ELEVATED));
         if let Some(latency_ms) = total.latency_ms()
             && (!has_suspect || usual.count == 0)
         {
@@ -203,7 +228,7 @@ impl FloodController {
                 // If all tenants grow together, the shard is overloaded and none of them is to blame.
                 let usual_rate = state.usual_rate.value;
                 let is_cause = is_surging(state, sample) && sample.rate - usual_rate > 2.0 * their_growth;
-                state.update(*sample, is_cause, slowdown, guaranteed.max(usual_rate));
+                state.update(*sample, is_cause && !is_harmless, slowdown, guaranteed.max(usual_rate));
             }
             match (before, state.limit) {
                 (None, Some(limit)) => {
@@ -252,7 +277,7 @@ impl FloodController {
 
 #[cfg(test)]
 mod tests {
-    use engine::metadata::MetadataCommand;
+    use engine::metadata::{MetadataCommand, MoveChange};
     use engine::traffic::{TenantTraffic, TrafficReport};
 
     use super::*;
@@ -319,7 +344,7 @@ mod tests {
         let mut model = Model::new(100);
         model.run(THROTTLE_AFTER - 1, [9_900, 20], queueing);
         assert_eq!(model.limit, None);
-        model.run(3, [9_900, 20], queueing);
+        model.run(10, [9_900, 20], queueing);
         assert!(model.controller.persistent().is_empty());
         assert!(model.run(600, [9_900, 20], queueing) < 15);
         assert!(model.limit > Some(1_000), "the tenant uses the spare capacity");
@@ -342,6 +367,34 @@ mod tests {
         assert_eq!(limit(5_000, [5_000, 20], |_| 900), None, "a slow disk");
         assert_eq!(limit(0, [499, 20], |_| 900), None, "a slow machine");
         assert_eq!(limit(20, [600, 490], |_| 900), None, "general growth");
+    }
+
+    #[test]
+    fn the_rare_commands_of_an_idle_neighbor_throttle_nobody() {
+        let mut model = Model::new(100);
+        for _ in 0..10 {
+            model.run(RELEASE_AFTER, [9_900, 0], queueing);
+            model.run(1, [9_900, 1], queueing);
+            assert_eq!(model.limit, None);
+        }
+    }
+
+    #[test]
+    fn an_isolated_tenant_stays_throttled_only_while_it_slows_its_former_neighbors() {
+        let mut model = Model::new(100);
+        model.run(20, [9_900, 20], queueing);
+        let change = MoveChange::Start {
+            epoch: 2,
+            to: 2,
+            reason: String::new(),
+            at_ms: 0,
+        };
+        model.metadata.apply(MetadataCommand::Move { tenant: NOISY, change });
+        model.metadata.balancer.modes.insert(NOISY, PlacementMode::Isolated);
+        model.metadata.tenants.get_mut(&NOISY).unwrap().shard = 2;
+        assert!(model.run(100, [9_900, 20], queueing) < 15);
+        model.run(60, [9_900, 20], |_| 10);
+        assert_eq!(model.limit, None);
     }
 
     #[test]

@@ -160,7 +160,9 @@ impl PointInTime {
             return Ok(());
         }
         let bucket = open_attachments(&config.files, Timeouts::BATCH)?;
-        let bucket = &*bucket.context("the cluster kept attachments in a bucket: set `files.bucket` for this node")?;
+        let bucket = &*bucket.context(
+            "the cluster kept attachments in a bucket: set `files.bucket` for this node (bucket_not_configured)",
+        )?;
         let results = stream::iter(&attachments).map(|attachment| attachment.restore(root, secret, bucket));
         let (mut results, mut restored) = (results.buffer_unordered(CONCURRENCY), 0);
         while let Some(result) = results.next().await {
@@ -168,7 +170,9 @@ impl PointInTime {
                 Ok(()) => restored += 1,
                 Err(error) if skip_damaged => warn(&format!("skipped a deleted attachment: {error:#}")),
                 Err(error) => {
-                    return Err(error.context("cannot restore a deleted attachment (--skip-damaged skips it)"));
+                    let what =
+                        "cannot restore a deleted attachment, which --skip-damaged skips (attachment_not_restored)";
+                    return Err(error.context(what));
                 }
             }
         }

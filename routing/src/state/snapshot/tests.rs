@@ -141,6 +141,7 @@ fn capture_is_unaffected_by_later_commands() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn truncated_snapshot_is_rejected() {
     let whole = bytes(&state());
     for length in (0..whole.len()).step_by(17).chain(whole.len() - 9..whole.len()) {

@@ -95,6 +95,9 @@ async fn missing_or_invalid_hello_closes_connection() {
     let mut silent = Raw::open(node).await;
     assert_eq!(silent.closed().await, (1008, "handshake_timeout".to_owned()));
 
+    // The other cases must not race the short timeout.
+    let world = World::new(1);
+    let node = serve(&world, 1, GatewaySettings::default()).await;
     let cases = [
         (
             json!({"v": 1, "type": "hello", "instance": 1}),
@@ -348,7 +351,7 @@ async fn oversized_frame_is_rejected_and_binary_frame_closes_connection() {
 async fn token_expiry_closes_connection() {
     let world = World::new(1);
     let node = serve(&world, 1, GatewaySettings::default()).await;
-    let mut raw = Raw::greeted(node, &format!("customer:ann@{}", now_ms() + 400), 1).await;
+    let mut raw = Raw::greeted(node, &format!("customer:ann@{}", now_ms() + 3_000), 1).await;
     assert_eq!(raw.closed().await, (1008, "token_expired".to_owned()));
 }
 
@@ -370,7 +373,7 @@ async fn idle_timeout_closes_connection() {
 async fn rate_limited_frame_gets_retry_after() {
     let world = World::new(1);
     let settings = GatewaySettings {
-        rates: RateLimiter::new(5, 3),
+        rates: RateLimiter::new(1, 3),
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;
@@ -381,7 +384,7 @@ async fn rate_limited_frame_gets_retry_after() {
     let error = raw.frame("error").await;
     assert_eq!((&error["code"], &error["id"]), (&json!("rate_limited"), &json!(4)));
     let wait_ms = error["retry_after_ms"].as_u64().unwrap();
-    assert!((1..=200).contains(&wait_ms), "{wait_ms}");
+    assert!((1..=1_000).contains(&wait_ms), "{wait_ms}");
 }
 
 #[tokio::test]

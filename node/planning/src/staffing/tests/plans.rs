@@ -66,6 +66,7 @@ fn agents_with_more_skills_are_not_preferred_where_others_suffice() {
 }
 
 #[test]
+#[ignore = "slow unless optimized: cargo xtask suite workforce"]
 fn an_overloaded_interval_has_no_estimate() {
     let mut options = options();
     (options.goals.patience_s, options.what_if.absent_agents) = (None, 2);

@@ -14,6 +14,10 @@ from tenant_load import Customer, argument_parser, create_tenant, plan, running,
 FLOODERS = 64
 # The time for the queues of one phase to drain before the next is measured.
 SETTLE_S = 2
+# The length of each compared phase. Each must include an update of the search index, which waits for about 35 seconds.
+PHASE_S = 37
+# The time in which the neighbors' new conversations are first indexed.
+WARM_UP_S = 3
 
 
 def flood(nodes, tokens, floor, start, stop, acknowledged):
@@ -59,7 +63,8 @@ def main():
         flooder = processes.Process(target=flood, args=(cluster.nodes[1:], tokens, int(given.throttle_above), begin, stop, acknowledged), daemon=True)
         flooder.start()
         neighbors = [Customer([first], token, given.rate / len(quiet)) for token in quiet]
-        measure("no flood", neighbors, acknowledged, 20)
+        time.sleep(WARM_UP_S)
+        measure("no flood", neighbors, acknowledged, PHASE_S)
         begin.set()
         measure("throttling off", neighbors, acknowledged, 5)
         assert not noisy()["throttled_to"]
@@ -69,12 +74,12 @@ def main():
         until("the flood is throttled", lambda: noisy()["throttled_to"])
         print(f"throttled after {time.monotonic() - start:.1f} s", flush=True)
         time.sleep(SETTLE_S)
-        measure("throttled", neighbors, acknowledged, 50)
+        measure("throttled", neighbors, acknowledged, PHASE_S)
         print(first.run("cluster", "balance"), flush=True)
 
         until("the tenant is isolated", lambda: any(move["phase"] == "completed" for move in first.ask("GET", "/v1/admin/cluster/moves")["moves"]), 120)
         print(f"isolated after {time.monotonic() - start:.0f} s", flush=True)
-        measure("isolated", neighbors, acknowledged, 20)
+        measure("isolated", neighbors, acknowledged, PHASE_S)
         assert (noisy()["mode"], noisy()["shard"]) == ("isolated", 2)
         assert noisy()["throttled_to"], "the shards share their CPUs, so the limit must stay"
         print(first.run("cluster", "moves"), stop_and_verify(neighbors), sep="", flush=True)

@@ -364,6 +364,18 @@ def other_nodes(tenant):
                     assert found["conversations"] and not found.get("incomplete"), f"node {node.number}: {found}"
         until("only the target's nodes have the archive", lambda: holders() == voters[target], 120)
 
+    print("  with an archive object that no node has", flush=True)
+    copies = [path for path in cluster.folder.glob(f"data-*/archive/**/{cluster.tenant}/**/*") if path.is_file()]
+    oldest = min(copies, key=lambda path: path.stat().st_mtime).name
+    lost = {path: path.read_bytes() for path in copies if path.name == oldest}
+    for path in lost:
+        path.unlink()
+    tenant.move(source)
+    tenant.move(target)
+    for path, content in lost.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+
 
 def deletion(tenant):
     tenant.call("DELETE", f"{tenant.chats['held']}/hold").require()

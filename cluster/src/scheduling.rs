@@ -25,7 +25,7 @@ pub async fn yield_now() {
 }
 
 /// Runs `work`, which may block for long. On a Tokio worker, first hands the worker's other tasks to another thread.
-pub(crate) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
+pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),

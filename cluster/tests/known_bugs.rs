@@ -6,6 +6,7 @@
 #[path = "simulation/harness.rs"]
 #[allow(dead_code, reason = "the faults are counted in simulation.rs")]
 mod harness;
+mod node_config;
 
 use harness::run::{Settings, run_all};
 use harness::sites::Scenario;

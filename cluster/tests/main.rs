@@ -4,6 +4,7 @@
 //! separate because they depend on process-wide failpoints and random state.
 
 mod failover;
+mod node_config;
 mod power_cut;
 mod seeds;
 mod simulation;

@@ -70,6 +70,19 @@ def switchover(deployment):
         note(f"to {new[0].site} in {took:.1f} s, slowest acknowledgment {max(customer.longest_pause(began) for customer in customers):.1f} s")
 
 
+@case(witness=False, size=1)
+def drained_standby_is_refused(deployment):
+    """A switchover to a drained site is refused until the drain is canceled."""
+    east, west = deployment.nodes
+    west.run("cluster", "drain", "--delay", "1s", "--period", "1s")
+    eventually("the drain is known", lambda: east.get("/v1/admin/cluster/status").get("draining") == [west.number])
+    assert "drain --cancel" in east.attempt("site", "switchover", "west")
+    eventually("the active site still serves", lambda: east.get("/readyz/active"))
+    west.run("cluster", "drain", "--cancel")
+    east.insist("site", "switchover", "west")
+    deployment.wait_healthy("west")
+
+
 @case(witness=False, stretched=True)
 def three_sites_lose_nothing(deployment):
     """With a voter at each of three sites, commits take a round trip, and any site can be lost without an operator."""

@@ -24,7 +24,7 @@ use super::oracle::Oracle;
 use super::run::{Report, Settings};
 use super::watch;
 use super::watched_log::WatchedLog;
-use cluster::config::{Config, RaftTimeouts};
+use cluster::config::Config;
 use cluster::environment::{Blocking, Environment, Gate, Links};
 use cluster::error::StartError;
 use cluster::shards::{Service, Shards};
@@ -32,7 +32,6 @@ use cluster::state_machine::{ShardId, StateMachine};
 use cluster::storage::LogEngine;
 use cluster::storage::simulated::{DiskBehavior, SimulatedDisk};
 use cluster::transport::{NodeId, PeerAddress};
-use cluster::version::Versions;
 
 pub(super) const SHARD: ShardId = ShardId(0);
 
@@ -340,23 +339,10 @@ fn addresses(nodes: BTreeSet<u64>) -> BTreeMap<NodeId, PeerAddress> {
 
 pub(super) fn config(node: u64) -> Config {
     Config {
-        node: NodeId(node),
-        data_dir: "unused".into(),
-        listen: socket_address(node),
         advertise: address(node),
-        peer_addresses: BTreeMap::new(),
-        tls: None,
-        raft: RaftTimeouts::default(),
         snapshot_entries: 25,
-        snapshot_log_bytes: 256 << 20,
         retained_log_entries: 10,
-        format: 2,
-        reads: Versions::up_to(1),
-        auto_upgrade_after: None,
-        consistency_check_interval: None,
-        erasure_deadline: None,
-        site: None,
-        log_archive_hold_bytes: None,
+        ..crate::node_config::config(node, "unused".as_ref(), socket_address(node))
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,8 +18,9 @@ use cluster::state_machine::{
 };
 use cluster::status::ShardStatus;
 use cluster::transport::{NodeId, PeerAddress, certificates};
-use cluster::version::Versions;
 use parking_lot::Mutex;
+
+pub(crate) use crate::node_config::config;
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -146,29 +146,6 @@ impl Service for Echo {
 
 pub(crate) fn free_address() -> SocketAddr {
     cluster::ports::reserve().unwrap()
-}
-
-/// Returns the configuration of a node that keeps its data in a subdirectory of `data`.
-pub(crate) fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
-    Config {
-        node: NodeId(node),
-        data_dir: data.join(node.to_string()),
-        listen: address,
-        advertise: address.into(),
-        peer_addresses: BTreeMap::new(),
-        tls: None,
-        raft: RaftTimeouts::default(),
-        snapshot_entries: 1_000,
-        snapshot_log_bytes: 256 << 20,
-        retained_log_entries: 100,
-        format: 2,
-        reads: Versions::up_to(1),
-        auto_upgrade_after: None,
-        consistency_check_interval: None,
-        erasure_deadline: None,
-        site: None,
-        log_archive_hold_bytes: None,
-    }
 }
 
 pub(crate) struct Node {

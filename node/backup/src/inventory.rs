@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, bail};
 use cluster::state_machine::ShardId;
 use engine::metadata::METADATA_SHARD;
 
-use crate::error::PointInTimeError;
+use crate::error::RecoveryError;
 use crate::log::{self, ArchivedLog};
 use crate::store::Store;
 use crate::window::{ShardHistory, ShardPlan, Window, format_time, intersect};
@@ -52,7 +52,7 @@ impl Inventory {
         }
         if let Some(log) = &log {
             if let Some(other) = timelines.iter().find(|other| **other != log.timeline) {
-                bail!(PointInTimeError::TimelinesMixed(log.timeline, *other));
+                bail!(RecoveryError::TimelinesMixed(log.timeline, *other));
             }
             // A head that is read after the listing could count files that the listing lacks.
             for shard in log.shards().await? {
@@ -122,7 +122,7 @@ impl Inventory {
         let plan = self.log.clone().zip(plans.collect()).filter(|_| is_inside);
         plan.ok_or_else(|| {
             let (time, windows) = (format_time(target_ms), self.describe());
-            PointInTimeError::NotRestorable { time, windows }.into()
+            RecoveryError::NotRestorable { time, windows }.into()
         })
     }
 }

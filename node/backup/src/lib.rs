@@ -12,7 +12,7 @@
 pub mod deleted;
 mod destination;
 pub mod encryption;
-mod error;
+pub mod error;
 pub mod inventory;
 pub mod log;
 pub mod objects;

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use routing::ids::TenantId;
 use tokio::runtime::Handle;
 
-use crate::error::PointInTimeError;
+use crate::error::RecoveryError;
 use crate::log::{ArchivedLog, LogFile};
 use crate::objects::{self, TenantObject};
 use crate::progress::Progress;
@@ -112,16 +112,13 @@ impl Replayer {
             highest = highest.max(shard.0);
         }
         for shard in (1..=highest).map(ShardId) {
-            ensure!(
-                self.replicas.state(shard).is_some(),
-                PointInTimeError::ShardMissing(shard)
-            );
+            ensure!(self.replicas.state(shard).is_some(), RecoveryError::ShardMissing(shard));
         }
-        cut.check(&metadata).map_err(PointInTimeError::Inconsistent)?;
+        cut.check(&metadata).map_err(RecoveryError::Inconsistent)?;
         for tenant in removed {
             ensure!(
                 !metadata.tenants.contains_key(&tenant),
-                PointInTimeError::Inconsistent(format!("tenant {tenant} was being deleted"))
+                RecoveryError::Inconsistent(format!("tenant {tenant} was being deleted"))
             );
         }
         Ok(needed)
@@ -139,7 +136,7 @@ async fn read(
             0 => String::new(),
             from_ms => format!(". Times up to {} do not need this file", format_time(from_ms)),
         };
-        io::Error::other(PointInTimeError::LogFileUnreadable(format!("{error:#}{advice}")))
+        io::Error::other(RecoveryError::LogFileUnreadable(format!("{error:#}{advice}")))
     })?;
     progress.add_object(entries.iter().map(|entry| entry.bytes() as u64).sum());
     Ok(entries)

@@ -4,6 +4,7 @@
 //! over. Routing decisions and timers do not pass through here, and are never limited.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -22,8 +23,9 @@ use tokio::time::Instant;
 const LIMIT_TTL: Duration = Duration::from_secs(10);
 /// The longest that a throttled command waits for its turn.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// How long a rejection is held back, which slows down clients that ignore `Retry-After`.
-const REJECTION_DELAY: Duration = Duration::from_secs(1);
+/// How long a rejection is held back, in milliseconds. This slows down clients that ignore `Retry-After`. The delay is
+/// random because a new limit rejects most clients at once, and they would otherwise keep retrying in bursts.
+const REJECTION_DELAY_MS: Range<u64> = 1_000..3_000;
 /// How long an inactive tenant's average is kept, in milliseconds.
 const IDLE_MAX_MS: u64 = 300_000;
 
@@ -120,7 +122,7 @@ impl Traffic {
         let wait = self.reserve(tenant).unwrap_or_default();
         if wait > WAIT_MAX {
             metrics::command_throttled("rejected");
-            tokio::time::sleep(REJECTION_DELAY).await;
+            tokio::time::sleep(Duration::from_millis(rand::random_range(REJECTION_DELAY_MS))).await;
             let retry_after_ms = 500 + rand::random::<u64>() % 500;
             return Err(EngineError::TenantThrottled { retry_after_ms });
         }
@@ -208,5 +210,24 @@ mod tests {
         assert!(!traffic.may_limit(&Command::DeleteTenant));
         tokio::time::sleep(LIMIT_TTL).await;
         assert_eq!(admitted(1).await, 25);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rejections_of_a_burst_are_spread_over_time() {
+        let traffic = Traffic::new();
+        traffic.report(Some(TenantLimits::from([(TenantId(1), 1)])));
+        let rejected_at = |_| async { traffic.admit(TenantId(1)).await.is_err().then(Instant::now) };
+        let mut times: Vec<_> = join_all((0..200).map(rejected_at))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        times.sort_unstable();
+        assert_eq!(times.len(), 198);
+        assert!(
+            times
+                .windows(100)
+                .all(|half| half[99] - half[0] > Duration::from_millis(200))
+        );
     }
 }

@@ -14,12 +14,18 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Runs until the future is dropped. Returns immediately if no store is configured.
 pub(crate) async fn run(engine: Engine, files: Arc<FileService>) {
     let Some(store) = &files.store else { return };
-    let mut empty = BTreeSet::new();
+    let (mut empty, mut postponed) = (BTreeSet::new(), BTreeSet::new());
     loop {
         tokio::time::sleep(INTERVAL).await;
         let metadata = engine.metadata();
         for &tenant in metadata.deleted.keys() {
-            if empty.contains(&tenant) || !may_delete_shared(&engine, tenant).await {
+            if empty.contains(&tenant) {
+                continue;
+            }
+            if !may_delete_shared(&engine, tenant).await {
+                if postponed.insert(tenant) {
+                    tracing::info!(%tenant, "postponed removing a deleted tenant's files: another site may need them");
+                }
                 continue;
             }
             match store.remove_tenant(tenant).await {

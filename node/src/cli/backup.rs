@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::backup::encryption;
+use ::backup::error::RecoveryError;
 use ::backup::inventory::Inventory;
 use ::backup::objects::{self, BackupObjects, DamagedCopy, TenantObject};
 use ::backup::progress::Progress;
@@ -123,10 +124,7 @@ impl DamagedArg {
     async fn read(self, copies: &BackupObjects, object: &TenantObject) -> anyhow::Result<Option<Vec<u8>>> {
         match copies.get(object).await {
             Err(error) if error.is::<DamagedCopy>() => {
-                ensure!(
-                    self.skip_damaged,
-                    "{error:#}. To continue without this object, add --skip-damaged (object_unreadable)"
-                );
+                ensure!(self.skip_damaged, RecoveryError::ObjectUnreadable(format!("{error:#}")));
                 warn(&format!("skipped an archive object: {error}"));
                 Ok(None)
             }
@@ -828,11 +826,11 @@ fn find_tenant(directory: &ClusterMetadata, wanted: &str) -> Result<TenantId, Cl
     match directory.tenants.values().filter(is_it).collect::<Vec<_>>()[..] {
         [only] => Ok(only.tenant),
         [] => {
-            let names: Vec<&str> = directory.tenants.values().map(|place| place.name.as_str()).collect();
-            let names = names.join("`, `");
-            Err(CliError::Failed(anyhow!(
-                "the backup has no tenant `{wanted}`; its tenants are `{names}` (tenant_not_in_backup)"
-            )))
+            let names = directory.tenants.values().map(|place| place.name.clone()).collect();
+            let wanted = wanted.to_owned();
+            Err(CliError::Failed(
+                RecoveryError::TenantNotInBackup { wanted, names }.into(),
+            ))
         }
         _ => Err(CliError::Usage(format!(
             "several tenants are named `{wanted}`: specify the tenant ID (`ten_…`) instead"

@@ -15,6 +15,7 @@ use super::status::table;
 use super::{CliError, print_json, print_line};
 
 const PATH: &str = "/v1/admin/cluster/sites";
+const CLUSTER_PATH: &str = "/v1/admin/cluster/status";
 /// The replication lag that `status` reports as a problem, in milliseconds. The alert uses the same value.
 const LAG_MAX_MS: u64 = 30_000;
 /// How often a switchover or promotion is tried. One attempt can take a minute, so a deadline would allow no retry.
@@ -70,13 +71,15 @@ pub(super) enum SiteCommand {
 pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
     match command {
         SiteCommand::Status { json, admin } => {
-            let status = status(&Admin::new(&admin)?).await?;
+            let admin = Admin::new(&admin)?;
+            let status = status(&admin).await?;
             match json {
                 true => print_json(&status)?,
                 false => print_line(render_status(&status).trim_end()),
             }
-            let problems = problems(&status);
+            let mut problems = problems(&status);
             if !problems.is_empty() {
+                problems.extend(lost_quorums(&status, &try_get(&admin, CLUSTER_PATH).await));
                 return Err(anyhow::anyhow!(problems.join("; ")).into());
             }
         }
@@ -93,9 +96,31 @@ pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
         } => {
             let admin = Admin::new(&admin)?.without_timeout();
             let body = json!({ "accept_data_loss": accept_data_loss, "confirm_down": confirm_down });
+            let before = try_get(&admin, PATH).await;
             let report: PromotionBody = read(resume_until_done(&admin, "promote", &body).await?)?;
+            if is_drained(&report.site, &before, &try_get(&admin, CLUSTER_PATH).await) {
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "warning: site {} is drained; run `kaiwa cluster drain --cancel` on its nodes to accept clients",
+                    report.site
+                );
+            }
             if json {
                 return print_json(&report);
+            }
+            let is_working = |sites: SitesBody| sites.role == "active" && problems(&sites).is_empty();
+            if !accept_data_loss && serde_json::from_value::<SitesBody>(before.clone()).is_ok_and(is_working) {
+                print_line(&format!(
+                    "Site {} is already active and needs no promotion.",
+                    report.site
+                ));
+                return Ok(());
+            }
+            if accept_data_loss && before["last_promotion"]["at_ms"].as_u64() == Some(report.at_ms) {
+                print_line(&format!(
+                    "This is the report of the earlier promotion at {}. Nothing more was lost.\n",
+                    written(report.at_ms)
+                ));
             }
             print_line(&render_loss(&report));
             print_line(&conclusion(&report, accept_data_loss));
@@ -122,6 +147,45 @@ async fn resume_until_done(admin: &Admin, operation: &str, body: &Value) -> Resu
 
 async fn status(admin: &Admin) -> Result<SitesBody, CliError> {
     read(admin.call(Method::GET, PATH, None).await?)
+}
+
+/// Returns the response, or `null` if it fails or is slow. A diagnostic must not block a failover.
+async fn try_get(admin: &Admin, path: &str) -> Value {
+    let response = tokio::time::timeout(Duration::from_secs(2), admin.call(Method::GET, path, None)).await;
+    response.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+fn is_drained(site: &str, sites: &Value, cluster: &Value) -> bool {
+    let mut nodes = items(&sites["nodes"])
+        .iter()
+        .filter(|node| node["site"].as_str() == Some(site))
+        .peekable();
+    nodes.peek().is_some() && nodes.all(|node| items(&cluster["draining"]).contains(&node["node"]))
+}
+
+/// Describes the node's shards that lack a reachable majority of voters. Such a shard may still report a leader.
+fn lost_quorums(status: &SitesBody, cluster: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    for shard in items(&cluster["shards"]) {
+        let voters = items(&shard["voters"]);
+        let down = status
+            .nodes
+            .iter()
+            .filter(|node| node.role == "unreachable" && voters.contains(&Value::from(node.node)))
+            .count();
+        if down > 0 && down * 2 >= voters.len() {
+            found.push(format!(
+                "shard {} has no reachable quorum ({down} of {} voters unreachable)",
+                shard["shard"],
+                voters.len()
+            ));
+        }
+    }
+    found
 }
 
 async fn rejoin(admin: &Admin) -> Result<(), CliError> {

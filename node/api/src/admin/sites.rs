@@ -1,11 +1,12 @@
 //! Admin routes for a cluster with a standby site.
 //!
-//! They must work while no shard has a quorum. Admin keys come from the node's configuration, and these routes read
+//! They must work while no shard has a quorum. Admin keys come from the node's configuration, and these routes need
 //! only the local copy of the cluster metadata.
 
 pub mod model;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -134,8 +135,30 @@ pub async fn switch_site(
 ) -> Result<StatusCode, Problem> {
     let shards = control(&state)?.shards.clone();
     log_request(&admin, "switchover");
+    refuse_drained(&state, &shards, &site).await?;
     detached(async move { shards.switch_over(&site).await }).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Fails if all nodes of `site` are drained, because neither site would pass `/readyz/active` after a switchover.
+async fn refuse_drained(state: &AppState, shards: &Shards, site: &str) -> Result<(), Problem> {
+    // A drain may have just started or ended. Without a quorum, the local copy has to do.
+    let _ = tokio::time::timeout(Duration::from_secs(2), state.backend.refresh_metadata()).await;
+    let status = shards.site_status().ok_or_else(|| problem(SiteError::NotConfigured))?;
+    let at_site = status
+        .nodes
+        .iter()
+        .filter(|(_, node)| node.site.as_deref() == Some(site));
+    let nodes: Vec<u64> = at_site.map(|(id, _)| id.0).collect();
+    let metadata = state.backend.metadata();
+    if nodes.is_empty() || nodes.iter().any(|node| !metadata.draining.contains(node)) {
+        return Ok(());
+    }
+    let detail = format!(
+        "all nodes of site {site} are drained, so it would accept no clients; \
+         first run `kaiwa cluster drain --cancel --admin URL` for nodes {nodes:?}"
+    );
+    Err(Problem::new(StatusCode::CONFLICT, "quorum_at_risk", detail))
 }
 
 /// The options of a promotion.

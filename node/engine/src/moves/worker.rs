@@ -115,13 +115,18 @@ async fn coordinate(engine: Engine, tenant: TenantId, epoch: u64) {
             committed: Mutex::default(),
         };
         match drive(&port, tenant, record, rand::random()).await {
-            Ok(TenantMove {
-                phase, pause_ms, error, ..
-            }) => {
-                metrics::tenant_move_finished(phase.as_str(), pause_ms.map(Duration::from_millis));
-                tracing::info!(%tenant, %from, %to, outcome = phase.as_str(), pause_ms, error, "a tenant move finished");
+            Ok(finished) => {
                 // If this fails, the last steps are repeated.
                 let _ = engine.refresh_metadata().await;
+                // Several coordinators can finish a move. The record keeps the time of the first, which reports it.
+                let is_repeat = engine.metadata().moves.get(&tenant).is_some_and(|last| {
+                    last.epoch == epoch && last.phase.is_finished() && last.finished_at_ms != finished.finished_at_ms
+                });
+                if !is_repeat {
+                    let (outcome, pause_ms, error) = (finished.phase.as_str(), finished.pause_ms, finished.error);
+                    metrics::tenant_move_finished(outcome, pause_ms.map(Duration::from_millis));
+                    tracing::info!(%tenant, %from, %to, outcome, pause_ms, error, "a tenant move finished");
+                }
                 return;
             }
             Err(error) => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::limits::COMMAND_MAX_BYTES;
+use cluster::scheduling::block_in_place;
 use cluster::state_machine::Row;
 use parking_lot::RwLock;
 use routing::files::Blob;
@@ -99,7 +100,8 @@ impl MoveCommand {
                 let Some(parts) = state.write().receive_part(tenant, epoch, number, content, is_last)? else {
                     return Ok(());
                 };
-                let received = receive(state, tenant, epoch, parts, rows);
+                // Decoding a large tenant must not hold up the heartbeats that share this worker.
+                let received = block_in_place(|| receive(state, tenant, epoch, parts, rows));
                 if received.is_err() {
                     // Otherwise a retry of this part would be acknowledged as a duplicate.
                     state.write().roll_back_move(tenant, epoch)?;

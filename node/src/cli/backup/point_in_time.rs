@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ::backup::deleted::DeletedAttachment;
+use ::backup::error::RecoveryError;
 use ::backup::inventory::Inventory;
 use ::backup::replay::Replayer;
 use ::backup::store::Store;
@@ -160,20 +161,14 @@ impl PointInTime {
             return Ok(());
         }
         let bucket = open_attachments(&config.files, Timeouts::BATCH)?;
-        let bucket = &*bucket.context(
-            "the cluster kept attachments in a bucket: set `files.bucket` for this node (bucket_not_configured)",
-        )?;
+        let bucket = &*bucket.context(RecoveryError::BucketNotConfigured)?;
         let results = stream::iter(&attachments).map(|attachment| attachment.restore(root, secret, bucket));
         let (mut results, mut restored) = (results.buffer_unordered(CONCURRENCY), 0);
         while let Some(result) = results.next().await {
             match result {
                 Ok(()) => restored += 1,
                 Err(error) if skip_damaged => warn(&format!("skipped a deleted attachment: {error:#}")),
-                Err(error) => {
-                    let what =
-                        "cannot restore a deleted attachment, which --skip-damaged skips (attachment_not_restored)";
-                    return Err(error.context(what));
-                }
+                Err(error) => return Err(error.context(RecoveryError::AttachmentNotRestored)),
             }
         }
         print_line(&format!("restored {}", counted(restored, "deleted attachment")));

@@ -120,7 +120,7 @@ RULES = [
 ]
 
 # Resources and planning settings have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|ai-agents/try|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
+RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|ivr-recordings|ai-agents/try|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 # Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The

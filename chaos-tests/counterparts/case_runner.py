@@ -19,7 +19,8 @@ def run(case, fixture):
     try:
         case(fixture)
     except Exception as error:
-        frame = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.name == case.__name__][0]
+        frames = traceback.extract_tb(error.__traceback__)
+        frame = next((frame for frame in frames if frame.name == case.__name__), frames[-1])
         print("FAIL " if isinstance(error, AssertionError) else "ERROR", f"{case.__name__} ({Path(frame.filename).name}:{frame.lineno})")
         print(f"      expected: {case.__doc__}\n      observed: {error!r}", flush=True)
         return False

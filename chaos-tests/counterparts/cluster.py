@@ -89,7 +89,7 @@ class Balancer:
     def serve(self):
         for turn in itertools.count():
             client, _ = self.listener.accept()
-            for port in self.ports[turn % 3 :] + self.ports[: turn % 3]:
+            for port in self.ports[turn % len(self.ports) :] + self.ports[: turn % len(self.ports)]:
                 try:
                     node = socket.create_connection(("127.0.0.1", port), timeout=1)
                 except OSError:
@@ -117,11 +117,11 @@ class Balancer:
 
 
 class Cluster:
-    """Three nodes, each in its own process. `lmtp` lists their LMTP ports."""
+    """`size` nodes, each in its own process. `lmtp` lists their LMTP ports."""
 
-    def __init__(self, kaiwa, folder):
+    def __init__(self, kaiwa, folder, size=3):
         self.taken = set()
-        self.lmtp = free_ports(3)
+        self.lmtp = free_ports(size)
         listens = [f'lmtp_listen = "127.0.0.1:{port}"' for port in self.lmtp]
         self.nodes = [Node(kaiwa, folder, number, own=own) for number, own in enumerate(listens, 1)]
         self.processes = {}

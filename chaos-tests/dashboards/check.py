@@ -37,6 +37,8 @@ MAY_BE_EMPTY += ["kaiwa_raft_catch_up_sent_bytes_total", "kaiwa_raft_catch_up_re
 MAY_BE_EMPTY += ["kaiwa_workforce_job_duration_seconds", "kaiwa_quality_samples_total", "kaiwa_quality_review_changes_total"]
 MAY_BE_EMPTY += ["kaiwa_fallback_requests_total"]
 MAY_BE_EMPTY += ["kaiwa_article_searches_total", "kaiwa_article_search_duration_seconds", "kaiwa_embedded_texts_total", "kaiwa_embedding_pending_passages"]
+# The demo runs without a phone line.
+MAY_BE_EMPTY += ["kaiwa_voice_", "kaiwa_speech_"]
 # The demo has one site.
 MAY_BE_EMPTY += ["kaiwa_site_"]
 # The demo neither moves nor throttles its tenant.

@@ -31,6 +31,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
+import voice_faults
 from node import ROOT, Node, free_ports, wait_for
 from tenant_load import Customer, create_tenant, plan, stop_and_verify
 
@@ -1221,6 +1222,7 @@ WALKS = {
     "KaiwaAutomationFailing": rule_fails,
     # Must not follow a restart or a transfer, which leaves the leaders unbalanced for a while.
     "KaiwaLeadersUnbalanced": balancer_left_off,
+    **voice_faults.WALKS,
     "KaiwaPlanningJobsFailing": planning_job_fails,
     "KaiwaPlanningJobsDelayed": planning_job_stuck,
     "KaiwaStandbyLagHigh": standby_down,

@@ -38,7 +38,7 @@ name = "line"
 secret = "line"
 country = "JP"
 bridge_url = "http://127.0.0.1:9"
-callback_prefixes = ["+81"]
+allowed_destinations = ["+81"]
 
 [[skill]]
 name = "gold"

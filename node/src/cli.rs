@@ -201,6 +201,9 @@ struct DemoArgs {
     /// Arrival rate of simulated customers, or 0 to disable them
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().customers_per_minute)]
     customers_per_minute: u32,
+    /// Also run a phone line on this machine (needs Kamailio, rtpengine, baresip, eSpeak NG and SoX)
+    #[arg(long)]
+    voice: bool,
 }
 
 #[derive(Debug, Args)]
@@ -354,6 +357,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         run_time,
         nodes,
         customers_per_minute,
+        voice,
     } = args;
     let options = DemoOptions {
         fresh,
@@ -362,6 +366,7 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
         run_time,
         nodes,
         customers_per_minute,
+        voice,
     };
     Ok(block_on(demo::run(options, tenant::load_file))??)
 }

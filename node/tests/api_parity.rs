@@ -248,7 +248,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let hello = json!({"message": {"text": "hello"}, "attributes": {"topic": "delivery"}});
     let secret = json!({"value": "the-secret-of-the-voice-line"});
     nodes.admin(Method::PUT, "resources/secret/line", Some(secret)).await;
-    let line = json!({"secret": "line", "country": "JP", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+81", "+1"]});
+    let line = json!({"secret": "line", "country": "JP", "bridge_url": "http://127.0.0.1:9", "allowed_destinations": ["+81", "+1"]});
     nodes.admin(Method::PUT, "resources/voice_line/line", Some(line)).await;
     let widget = json!({"origins": ["https://shop.example"]});
     nodes.admin(Method::PUT, "resources/widget/site", Some(widget)).await;

@@ -25,6 +25,8 @@ export default defineConfig({
           groups: [
             // One chunk compresses better than the dozens that lazy routes would split the first load into.
             { name: "shell", tags: ["$initial"], test: (id) => !/(index\.html|main\.tsx)$/.test(id) },
+            // Otherwise each shared icon is a chunk of its own, whose hashed name the shell has to list.
+            { name: "icons", test: /node_modules.lucide-react/, minShareCount: 2 },
           ],
         },
       },

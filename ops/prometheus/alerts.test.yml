@@ -842,3 +842,131 @@ tests:
             exp_annotations:
               summary: a still has its data from before a rejoin
               runbook: docs/operators/runbooks.md#kaiwadivergeddatakept
+
+  - name: KaiwaVoiceLineDown fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_line_problem{tenant="t",line="a",problem="no_bridge"}', values: '1x20' }
+      - { series: 'kaiwa_voice_line_problem{tenant="t",line="b",problem="no_bridge"}', values: '0x14 1 0x4' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceLineDown
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: page }
+            exp_annotations:
+              summary: Voice line a of t has no bridge that takes calls
+              runbook: docs/operators/runbooks.md#kaiwavoicelinedown
+
+  - name: KaiwaVoiceBridgeDown fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_bridges{tenant="t",line="a",state="down"}', values: '1x20' }
+      - { series: 'kaiwa_voice_bridges{tenant="t",line="b",state="down"}', values: '0x12 1x7' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceBridgeDown
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+            exp_annotations:
+              summary: A bridge of voice line a of t has failed
+              runbook: docs/operators/runbooks.md#kaiwavoicebridgedown
+
+  - name: KaiwaVoiceTrunkDown fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_line_problem{tenant="t",line="a",problem="registration_failed"}', values: '1x20' }
+      - { series: 'kaiwa_voice_line_problem{tenant="t",line="b",problem="registration_failed"}', values: '0x13 1x6' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceTrunkDown
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: page }
+            exp_annotations:
+              summary: Voice line a of t has lost its carrier
+              runbook: docs/operators/runbooks.md#kaiwavoicetrunkdown
+
+  - name: KaiwaVoiceBridgeFull fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="a",event="busy"}', values: '0+1x20' }
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="busy"}', values: '3x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceBridgeFull
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+            exp_annotations:
+              summary: A bridge of voice line a of t rejects calls as busy
+              runbook: docs/operators/runbooks.md#kaiwavoicebridgefull
+
+  - name: KaiwaVoiceAudioLate fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="a",event="late_frames"}', values: '0+100x20' }
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="late_frames"}', values: '0+5x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceAudioLate
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+            exp_annotations:
+              summary: Audio on voice line a of t is choppy
+              runbook: docs/operators/runbooks.md#kaiwavoiceaudiolate
+
+  - name: KaiwaVoiceRecordingsLost fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="a",event="recordings_lost"}', values: '0x9 1x10' }
+      - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="recordings_lost"}', values: '3x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaVoiceRecordingsLost
+        exp_alerts:
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+            exp_annotations:
+              summary: Voice line a of t lost recorded audio
+              runbook: docs/operators/runbooks.md#kaiwavoicerecordingslost
+
+  - name: KaiwaIvrFailing fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_events_total{event="ivr_failed"}', values: '0x9 1+1x10' }
+      - { series: 'kaiwa_voice_events_total{event="ivr_started"}', values: '0+9x20' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaIvrFailing, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: KaiwaIvrFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: IVR flows are failing
+              runbook: docs/operators/runbooks.md#kaiwaivrfailing
+
+  - name: KaiwaBlockedDialAttempts fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_voice_events_total{event="outbound_blocked"}', values: '0x9 10+10x10' }
+      - { series: 'kaiwa_voice_events_total{event="ivr_started"}', values: '0+9x20' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaBlockedDialAttempts, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: KaiwaBlockedDialAttempts
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Many calls to forbidden destinations were attempted
+              runbook: docs/operators/runbooks.md#kaiwablockeddialattempts
+
+  - name: KaiwaSpeechFailing fires only for its condition
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_speech_requests_total{operation="a",outcome="failed"}', values: '0+1x20' }
+      - { series: 'kaiwa_speech_requests_total{operation="b",outcome="failed"}', values: '0x7 1x12' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaSpeechFailing
+        exp_alerts:
+          - exp_labels: { operation: 'a', severity: ticket }
+            exp_annotations:
+              summary: Speech requests (a) are failing
+              runbook: docs/operators/runbooks.md#kaiwaspeechfailing

@@ -545,3 +545,65 @@ groups:
         annotations:
           summary: '{{ $labels.tenant }} meets less than 80% of the {{ $labels.metric }} targets of {{ $labels.policy }}'
           runbook: docs/operators/runbooks.md#kaiwaslaattainmentlow
+
+  - name: kaiwa-voice
+    rules:
+      - alert: KaiwaVoiceLineDown
+        expr: 'max by (tenant, line) (kaiwa_voice_line_problem{problem="no_bridge"}) == 1'
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'Voice line {{ $labels.line }} of {{ $labels.tenant }} has no bridge that takes calls'
+          runbook: docs/operators/runbooks.md#kaiwavoicelinedown
+      - alert: KaiwaVoiceBridgeDown
+        expr: 'max by (tenant, line) (kaiwa_voice_bridges{state=~"down|impaired"}) > 0'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A bridge of voice line {{ $labels.line }} of {{ $labels.tenant }} has failed'
+          runbook: docs/operators/runbooks.md#kaiwavoicebridgedown
+      - alert: KaiwaVoiceTrunkDown
+        expr: 'max by (tenant, line) (kaiwa_voice_line_problem{problem=~"carrier_unreachable|registration_failed"}) == 1'
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: 'Voice line {{ $labels.line }} of {{ $labels.tenant }} has lost its carrier'
+          runbook: docs/operators/runbooks.md#kaiwavoicetrunkdown
+      - alert: KaiwaVoiceBridgeFull
+        expr: 'sum by (tenant, line) (increase(kaiwa_voice_bridge_events_total{event="busy"}[10m])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A bridge of voice line {{ $labels.line }} of {{ $labels.tenant }} rejects calls as busy'
+          runbook: docs/operators/runbooks.md#kaiwavoicebridgefull
+      - alert: KaiwaVoiceAudioLate
+        expr: 'sum by (tenant, line) (increase(kaiwa_voice_bridge_events_total{event="late_frames"}[5m])) > 100'
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Audio on voice line {{ $labels.line }} of {{ $labels.tenant }} is choppy'
+          runbook: docs/operators/runbooks.md#kaiwavoiceaudiolate
+      - alert: KaiwaVoiceRecordingsLost
+        expr: 'sum by (tenant, line) (increase(kaiwa_voice_bridge_events_total{event="recordings_lost"}[30m])) > 0'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Voice line {{ $labels.line }} of {{ $labels.tenant }} lost recorded audio'
+          runbook: docs/operators/runbooks.md#kaiwavoicerecordingslost
+      - alert: KaiwaIvrFailing
+        expr: 'sum(increase(kaiwa_voice_events_total{event="ivr_failed"}[10m])) > 2'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'IVR flows are failing'
+          runbook: docs/operators/runbooks.md#kaiwaivrfailing
+      - alert: KaiwaBlockedDialAttempts
+        expr: 'sum(increase(kaiwa_voice_events_total{event="outbound_blocked"}[10m])) > 20'
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Many calls to forbidden destinations were attempted'
+          runbook: docs/operators/runbooks.md#kaiwablockeddialattempts
+      - alert: KaiwaSpeechFailing
+        expr: '(sum by (operation) (increase(kaiwa_speech_requests_total{outcome="failed"}[10m])) > 2) / sum by (operation) (increase(kaiwa_speech_requests_total[10m])) > 0.2'
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Speech requests ({{ $labels.operation }}) are failing'
+          runbook: docs/operators/runbooks.md#kaiwaspeechfailing

@@ -42,6 +42,17 @@ pub const TRANSCRIPT_OF: &str = "staff.transcript_of";
 /// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
+/// The read-only conversation attribute that says how a phone call ended in the IVR. Such a conversation is created
+/// closed, and reports do not count it, because it never entered a queue.
+pub const IVR_OUTCOME: &str = "token.ivr_outcome";
+
+/// The read-only conversation attribute that marks a call that an agent placed. It holds the call's progress, such as
+/// `ringing` or `busy`.
+pub const DIAL_STATUS: &str = "token.dial_status";
+
+/// The read-only conversation attribute that holds the outside phone number that an agent added to a call.
+pub const EXTERNAL_NUMBER: &str = "token.external_number";
+
 /// The conversation attribute that is set while a chat's customer and assigned agent are in a call. Its value is the
 /// sequence number (epoch) of the agent's assignment. After a transfer, the number no longer matches and the attribute
 /// is ignored.

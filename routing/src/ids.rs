@@ -193,13 +193,16 @@ pub struct SkillName(pub String);
 pub struct Channel(pub String);
 
 impl Channel {
+    /// The name of the channel of voicemails.
+    pub const VOICEMAIL: &'static str = "voicemail";
+
     /// Returns whether this is the `voice` channel, whose conversations are spoken instead of written.
     pub fn is_spoken(&self) -> bool {
         self.0 == "voice"
     }
 
-    /// Returns whether the name is that of email or a well-known messaging service. A conversation on any other channel
-    /// is asynchronous only while its customer is reached through a channel account.
+    /// Returns whether the name is that of email, voicemail or a well-known messaging service. A conversation on any
+    /// other channel is asynchronous only while its customer is reached through a channel account.
     pub fn is_asynchronous(&self) -> bool {
         matches!(
             self.0.as_str(),
@@ -216,6 +219,7 @@ impl Channel {
                 | "kakaotalk"
                 | "x"
                 | "xmpp"
+                | Self::VOICEMAIL
         )
     }
 }

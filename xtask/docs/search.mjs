@@ -17,7 +17,7 @@ const EXPECTED_PAGES = {
   quorum: "concepts/high-availability",
   "knowledge base": "administrators/knowledge-base",
   integration: "administrators/integrations",
-  IVR: "administrators/voice",
+  IVR: "administrators/ivr",
   "canned response": "administrators/canned-responses",
   "skills-based routing": "administrators/routing",
   backup: "operators/backup",

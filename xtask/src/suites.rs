@@ -59,8 +59,10 @@ pub(crate) enum Suite {
     Web,
     /// Test the web application and the widget in Chromium, and the basics in Firefox
     Browser,
-    /// Test email, messaging, SMS, bots, translation and voice against real servers and official SDKs
+    /// Test email, messaging, SMS, bots and translation against real servers and official SDKs
     Channels,
+    /// Test phone calls with Kamailio, rtpengine, SIP phones, Chromium and speech models
+    Voice,
     /// Test the integrations with an online shop and a language model. Downloads about 1 GB
     Integrations,
     /// Test article search and the AI agent with real models. Downloads about 4 GB
@@ -79,7 +81,7 @@ pub(crate) enum Suite {
     Fuzz,
     /// Test rolling upgrades, rollbacks and reading data stored in earlier formats
     Upgrade,
-    /// Check the release build and its Debian package
+    /// Check the release build, its Debian package, and a running node's CPU instructions per message
     Release,
     /// Build the documentation site and the rustdoc output, and check the site's links and search
     Docs,
@@ -113,6 +115,7 @@ impl Suite {
             Self::Web => suites.web(),
             Self::Browser => suites.browser(),
             Self::Channels => suites.channels(),
+            Self::Voice => suites.voice(),
             Self::Integrations => suites.integrations(),
             Self::Ai => suites.ai(),
             Self::Storage => suites.storage(),
@@ -388,19 +391,12 @@ impl Suites<'_> {
             }
         };
         let names = spec_names(directory.as_std_path()).into_iter();
-        // The `voice` check of the channels suite runs the softphone test, which needs a phone system.
-        names.filter(|name| name != "softphone").map(check).collect()
+        // The voice suite runs the tests that need a phone system.
+        let names = names.filter(|name| !["softphone", "phone-setup", "dialer"].contains(&name.as_str()));
+        names.map(check).collect()
     }
 
     fn channels(&self) -> Vec<Check> {
-        let voice = [
-            Debian("kamailio", "kamailio"),
-            Debian("rtpengine", "rtpengine-daemon"),
-            Debian("baresip", "baresip-core"),
-            Debian("sipp", "sip-tester"),
-            Debian("turnserver", "coturn"),
-            PyPi("aiosmtpd==1.4.6"),
-        ];
         let mail = [
             Root,
             Debian("postfix", "postfix"),
@@ -427,11 +423,6 @@ impl Suites<'_> {
         vec![
             self.counterpart("mail_failover").needs(&mail).load(Load::Exclusive),
             self.counterpart("mail_large").needs(&mail).load(Load::Exclusive),
-            // It judges audio by the tones that arrive, in real time.
-            self.counterpart("voice")
-                .needs(&voice)
-                .needs(&[NODE, FULL_CHROMIUM, WebPackages])
-                .load(Load::Exclusive),
             messaging("messaging_conformance", "conformance.py")
                 .needs(&messaging_sdks)
                 .needs(&[Debian("prosody", "prosody"), OPENSSL])
@@ -455,6 +446,51 @@ impl Suites<'_> {
             ]),
             self.counterpart("translation")
                 .needs(&[Debian("apertium", "apertium apertium-eng-spa")]),
+        ]
+    }
+
+    fn voice(&self) -> Vec<Check> {
+        let stack = [
+            PYTHON,
+            Debian("kamailio", "kamailio"),
+            Debian("rtpengine", "rtpengine-daemon"),
+            Debian("baresip", "baresip-core"),
+            Debian("sipp", "sip-tester"),
+        ];
+        let browser = [NODE, FULL_CHROMIUM, WebPackages, Debian("turnserver", "coturn")];
+        let speech = [
+            PyPi("piper-tts==1.8.0 faster-whisper==1.2.1 ctranslate2==4.9.5 safetensors==0.8.0 huggingface_hub==2.8.0"),
+            Debian("sox", "sox"),
+        ];
+        // The scenarios judge audio in real time, so each runs alone.
+        let topic = |name: &str| {
+            let script = Step::new(&format!("python3 chaos-tests/counterparts/voice {name}"));
+            self.with_binary(name, script).needs(&stack).load(Load::Exclusive)
+        };
+        vec![
+            topic("softphone").needs(&browser),
+            topic("outbound").needs(&browser),
+            topic("admin_pages").needs(&browser),
+            topic("queueing"),
+            topic("desk_phones"),
+            topic("carriers"),
+            topic("trunks").needs(&[
+                Debian("kamailio", "kamailio kamailio-tls-modules"),
+                Debian("linphonec", "linphone-cli"),
+                Debian("openssl", "openssl"),
+                Debian("espeak-ng", "espeak-ng"),
+                Debian("sox", "sox"),
+            ]),
+            topic("restarts"),
+            topic("failover"),
+            self.counterpart("voice_demo")
+                .needs(&stack)
+                .needs(&[Debian("espeak-ng", "espeak-ng"), Debian("sox", "sox")])
+                .load(Load::Exclusive),
+            topic("trunk_setup").needs(&[Debian("espeak-ng", "espeak-ng"), Debian("sox", "sox")]),
+            topic("ivr").needs(&speech),
+            topic("voicemail").needs(&speech),
+            topic("recording").needs(&[PyPi("aiosmtpd==1.4.6")]),
         ]
     }
 
@@ -644,11 +680,37 @@ impl Suites<'_> {
     }
 
     fn release(&self) -> Vec<Check> {
-        let package = Step::new("ops/debian/test").path(self.workspace.target("release/kaiwa"));
+        /// The maximum number of CPU instructions per message for each processing step in the debug build. Each limit
+        /// is 20% above the measured value, or 50% where the count depends on batch sizes.
+        const BOUNDS: &str = "read=55000,engine=88000,apply=555000,apply.state=56000,hub=9000,write=108000";
+        let target = |path| self.workspace.target(path);
+        let instructions = [
+            // With debug information, valgrind takes longer to load the binary than a node may take to start.
+            Step::new("strip -g -o")
+                .path(target("debug/kaiwa-stripped"))
+                .path(target("debug/kaiwa")),
+            Step::program(target("debug/kaiwa-bench"))
+                .args([
+                    "instructions",
+                    "--conversations",
+                    "2",
+                    "--waves",
+                    "15",
+                    "--at-most",
+                    BOUNDS,
+                    "--binary",
+                ])
+                .path(target("debug/kaiwa-stripped")),
+        ];
+        let package = Step::new("ops/debian/test").path(target("release/kaiwa"));
         vec![
             Check::new("package", [package])
                 .after(Step::new("cargo build --release --locked --package kaiwa"))
                 .needs(&[Program("dpkg-deb", "Debian's dpkg")]),
+            Check::new("instructions", instructions)
+                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
+                .needs(&[Debian("valgrind", "valgrind binutils")])
+                .load(Load::Exclusive),
         ]
     }
 

@@ -48,7 +48,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("nlu", "search text"),
     ("knowledge", "engine files nlu"),
     ("automation", "engine knowledge nlu text webhooks"),
-    ("voice", "engine files text"),
+    ("voice", "automation call-control engine files text"),
     ("channels", "engine files mail messaging text webhooks"),
     ("quality", "engine"),
     ("workforce", "engine planning"),
@@ -59,7 +59,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
         "analytics api archive automation backup channels engagement engine files gateway identity knowledge quality reports streams voice web webhooks workforce",
     ),
     ("testing", "api archive engine"),
-    ("bridge", "protocol routing runtime"),
+    ("call-control", "routing"),
+    ("bridge", "call-control protocol routing runtime"),
     ("local-cluster", "cluster protocol routing"),
     ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (

@@ -29,7 +29,7 @@ def callbacks_require_their_signature(server):
     channel = f"/v1/channels/{tenant.id}/slack"
     refused = [tenant.slack_event("x", secret) for secret in ("another", "")]
     refused += [server.call("POST", channel, body={}), server.call("GET", f"{channel}?text=x")]
-    refused += [server.call("GET", f"/v1/voice-lines/{tenant.id}/main/calls", token) for token in (None, "another", tenant.sue)]
+    refused += [server.call("GET", f"/v1/voice-lines/{tenant.id}/main/changes", token) for token in (None, "another", tenant.sue)]
     assert all(response.status == 401 for response in refused), refused
     for _ in range(2):
         tenant.slack_event("once").require()

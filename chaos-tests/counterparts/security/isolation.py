@@ -31,6 +31,7 @@ def ids_do_not_open_other_peoples_data(server):
         ("POST", "/v1/events", {"specversion": "1.0", "id": "1", "source": "/x", "type": "x", "subject": chat}),
         ("POST", f"{base}/handoff", {}),
         ("POST", f"{base}/integration/notes", {"integration": "shop", "text": "x"}),
+        ("PUT", f"{base}/recording", {"paused": True}),
         ("POST", f"{base}/softphone", {"sdp": "x"}),
         ("PATCH", base, {"priority": 9}),
         ("DELETE", base, None),

@@ -88,7 +88,7 @@ pub struct StartBody {
     /// When the conversation should enter its queue. If omitted, it enters immediately.
     pub schedule: Option<ScheduledFor>,
     /// A phone number for calling the customer back. If set, the customer does not need to stay connected while
-    /// waiting. A customer can give only a number that matches a voice line's `callback_prefixes`.
+    /// waiting. A customer can give only a number that matches a voice line's `allowed_destinations`.
     #[schema(min_length = 1, max_length = 512)]
     pub callback: Option<String>,
 }

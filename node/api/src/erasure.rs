@@ -164,6 +164,7 @@ async fn erase_all(
     conversations.iter().try_for_each(closed)?;
     let (mut views, mut kept_blocklist_entries) = (0, Vec::new());
     if let Some(contact) = contact {
+        privacy::erase_contact_records(state, identity.tenant, contact).await?;
         views = references::delete_views(state, identity, contact, customers).await?;
         kept_blocklist_entries = references::prune_blocklist(state, identity, contact, customers).await?;
     }

@@ -14,7 +14,7 @@ use futures::future::{join_all, try_join, try_join4};
 use policy::resources::{ChannelAccount, Resource, Team, VoiceLine};
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::frames::web_chat;
-use routing::ids::TenantId;
+use routing::ids::{Channel, TenantId};
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -74,6 +74,11 @@ async fn channels(state: &AppState, tenant: TenantId) -> Result<(BTreeSet<String
             .map(|account| account.channel),
     );
     channels.extend((!lines.is_empty()).then(|| "voice".to_owned()));
+    let has_voicemail = lines
+        .iter()
+        .filter_map(|one| serde_json::from_str::<VoiceLine>(one.body.as_deref()?).ok())
+        .any(|line| line.voicemail.is_some() || line.ivr.is_some());
+    channels.extend(has_voicemail.then(|| Channel::VOICEMAIL.to_owned()));
     Ok((channels, has_mailbox))
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod ai_agent;
 pub(crate) mod builder;
 pub mod flow;
 pub(crate) mod notices;
+pub mod recordings;
 pub(crate) mod talk;
 pub mod turn;
 mod webhook;

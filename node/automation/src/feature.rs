@@ -8,7 +8,7 @@ use engine::service::classify::Labeler;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::bots::BotSink;
+use crate::bots::{BotSink, recordings};
 use crate::llm::labels::LlmLabeler;
 use crate::llm::watch::AssistantSink;
 use crate::{admin_routes, routes, rules};
@@ -30,11 +30,16 @@ impl Feature for AutomationFeature {
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
         admin_routes::routes()
             .merge(rules::admin_routes())
+            .merge(recordings::routes())
             .merge(crate::bots::ai_agent::admin_routes())
     }
 
     fn exported_collections(&self) -> Vec<&'static str> {
-        vec![crate::bots::builder::drafts::DRAFTS.name()]
+        vec![
+            crate::bots::builder::drafts::DRAFTS.name(),
+            recordings::RECORDINGS.name(),
+            recordings::AUDIO.name(),
+        ]
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

@@ -2,6 +2,7 @@
 
 mod bots;
 mod flows;
+mod ivr;
 mod routes;
 
 use std::sync::Arc;

@@ -3,33 +3,30 @@
 //! The cluster sends a plan that says which agents to ring and connect. The call opens and closes its legs (one
 //! connection per participant) to match, and sends each leg its audio every 20 ms. Audio never waits for the cluster.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
-use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
+use call_control::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use routing::ids::AgentId;
-use runtime::clock::now_ms;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
+use super::caller::{CALLBACK_KEY, Caller};
 use super::desk::Arrival;
+use super::external::{self, External};
 use super::leg::Leg;
+use super::recording::Recorder;
 use super::rtp::{FRAME, FRAME_TIME, Frame};
-use super::{Bridge, sip, sounds};
+use super::{Bridge, sip, voicemail};
 
-/// The phone keypad digit (DTMF) that a waiting caller presses to request a callback.
-const CALLBACK_KEY: u8 = 1;
 /// The maximum number of attempts for a callback that fails with a network error. The attempts span about an hour.
 const DIALS_MAX: u8 = 12;
-/// The delay before the first queue announcement. Callers who are connected sooner do not hear it.
-const FIRST_ANNOUNCEMENT: Duration = Duration::from_secs(2);
+/// The maximum number of attempts to reach a caller who was cut off and is busy.
+const BUSY_DIALS_MAX: u8 = 4;
 /// The delay before ringing an agent's phone again for the same call. It prevents a tight loop if the phone rejects
 /// calls immediately.
 const RING_AGAIN: Duration = Duration::from_secs(1);
-/// The number of audio samples in one recording file (five minutes at 8 kHz).
-const PART_SAMPLES: usize = 5 * 60 * 8_000;
-const _: () = assert!(2 * PART_SAMPLES + 1024 < routing::limits::FILE_MAX_BYTES as usize);
 
 /// Spawns the task that runs a call until it ends. `caller` is `None` if the caller is not connected, as for a pending
 /// callback.
@@ -40,11 +37,11 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
         plan: CallPlan::default(),
         caller: caller.map(Caller::new),
         agents: BTreeMap::new(),
+        external: None,
         rung: BTreeSet::new(),
         dials: 0,
         callback_slot: None,
-        recording: Vec::new(),
-        recording_at_ms: 0,
+        recorder: Recorder::default(),
     };
     bridge.tasks.spawn(call.run());
 }
@@ -72,6 +69,9 @@ async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>,
         let is_new_stage = plan.stage != last.stage;
         last = plan.clone();
         let is_wanted = plans.send(plan).await.is_ok() && last.stage != CallStage::Over;
+        if last.stage == CallStage::Ivr && reports.wait_for(|report| report.ivr.is_some()).await.is_ok() {
+            continue;
+        }
         let Some(conversation) = last.conversation.filter(|_| is_wanted) else {
             return;
         };
@@ -84,81 +84,6 @@ async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>,
     }
 }
 
-struct Caller {
-    leg: Leg,
-    /// Audio that plays in full before the caller hears anything else.
-    notice: VecDeque<i16>,
-    /// The queue announcement that currently replaces the hold music.
-    announcement: VecDeque<i16>,
-    announce_at: Instant,
-    music_at: usize,
-    knows_of_recording: bool,
-    wants_callback: bool,
-    has_talked: bool,
-    /// Whether to hang up on the caller once the audio in `notice` has finished playing.
-    leaves: bool,
-}
-
-impl Caller {
-    fn new(leg: Leg) -> Self {
-        Self {
-            leg,
-            notice: VecDeque::new(),
-            announcement: VecDeque::new(),
-            announce_at: Instant::now() + FIRST_ANNOUNCEMENT,
-            music_at: 0,
-            knows_of_recording: false,
-            wants_callback: false,
-            has_talked: false,
-            leaves: false,
-        }
-    }
-
-    /// Handles the caller's key presses, and queues the notices and announcements that `plan` requires.
-    fn attend(&mut self, plan: &CallPlan, sounds: &sounds::Sounds) {
-        let waits = plan.stage == CallStage::Wait;
-        self.wants_callback =
-            plan.callback.is_some() && (self.wants_callback || (waits && self.leg.stream.key == Some(CALLBACK_KEY)));
-        if !self.leaves && matches!(plan.stage, CallStage::Release | CallStage::Over) {
-            self.leaves = true;
-            self.notice.clear();
-            match plan.stage {
-                CallStage::Release if plan.callback.is_some() => self.notice.extend(sounds.get("callback-confirmed")),
-                _ if !self.has_talked => self.notice.extend(sounds.get("closed")),
-                _ => {}
-            }
-        }
-        if plan.record && !self.leaves && !self.knows_of_recording {
-            self.knows_of_recording = true;
-            self.notice.extend(sounds.get("recorded"));
-        }
-        if !waits {
-            self.announcement.clear();
-        } else if !self.announcement.is_empty() {
-            self.announce_at = Instant::now() + Duration::from_millis(plan.announce_every_ms);
-        } else if self.announce_at <= Instant::now() {
-            self.announcement = sounds.announcement(plan).into();
-        }
-    }
-
-    /// Returns the next 20 ms of audio for a caller who is not talking to an agent: a notice, a queue announcement or
-    /// hold music.
-    fn alone(&mut self, music: &[i16]) -> Frame {
-        let mut frame = [0; FRAME];
-        let mut words = [&mut self.notice, &mut self.announcement]
-            .into_iter()
-            .find(|words| !words.is_empty());
-        for sample in &mut frame {
-            self.music_at = (self.music_at + 1) % music.len();
-            *sample = match &mut words {
-                Some(words) => words.pop_front().unwrap_or(0),
-                None => music[self.music_at],
-            };
-        }
-        frame
-    }
-}
-
 struct Call {
     bridge: Arc<Bridge>,
     /// The call's fixed details, which are included in every status report to the cluster.
@@ -166,40 +91,54 @@ struct Call {
     plan: CallPlan,
     caller: Option<Caller>,
     agents: BTreeMap<AgentId, (CallSeat, Leg)>,
+    external: Option<External>,
     rung: BTreeSet<AgentId>,
-    /// The number of callback attempts so far.
+    /// The number of times that the bridge has dialed the customer. Zero for a caller who dialed in.
     dials: u8,
     /// The semaphore permit that counts this call toward the limit on open callbacks, or `None` if the call is not
     /// counted.
     callback_slot: Option<OwnedSemaphorePermit>,
-    recording: Vec<i16>,
-    recording_at_ms: u64,
+    recorder: Recorder,
 }
 
 impl Call {
     async fn run(mut self) {
         let bridge = self.bridge.clone();
+        let instance = bridge.membership.instance();
+        self.known.bridge = instance.id;
         self.tick();
         let (reports, to_report) = watch::channel(self.report());
         let (planned, mut plans) = mpsc::channel(1);
-        let (door, mut desks) = mpsc::channel(1);
+        let (desk_sender, mut desks) = mpsc::channel(1);
         let exchange = tokio::spawn(exchange(bridge.clone(), to_report, planned));
         let mut frames = tokio::time::interval(FRAME_TIME);
+        let mut ended = std::pin::pin!(instance.ended.cancelled());
         while self.plan.stage != CallStage::Over || self.caller.is_some() {
             let has_legs = self.caller.is_some() || !self.agents.is_empty();
             tokio::select! {
-                _ = frames.tick(), if has_legs => self.tick(),
+                due = frames.tick(), if has_legs => {
+                    if due.elapsed() > 2 * FRAME_TIME {
+                        bridge.metrics.late_frames.increment(1);
+                    }
+                    self.tick();
+                }
                 Some(plan) = plans.recv() => {
+                    if plan.fenced {
+                        tracing::warn!("hanging up a call that another bridge has taken over");
+                        break;
+                    }
                     if let Some(conversation) = plan.conversation {
                         self.known.conversation = Some(conversation);
-                        bridge.calls.lock().insert(conversation, door.clone());
+                        self.known.details = call_control::CallDetails::default();
+                        self.known.ivr = None;
+                        bridge.calls.lock().insert(conversation, desk_sender.clone());
                     }
                     if let Err(error) = self.follow(plan) {
                         tracing::warn!("failed to open a call leg, will retry: {error:#}");
                     }
                 }
                 Some(desk) = desks.recv() => self.connect(desk),
-                () = bridge.stopping.cancelled() => break,
+                () = &mut ended => break,
             }
             if !has_legs {
                 frames.reset();
@@ -210,7 +149,7 @@ impl Call {
             }
         }
         exchange.abort();
-        self.send_recording();
+        self.recorder.finish(&bridge, self.known.conversation);
         if let Some(conversation) = self.known.conversation {
             bridge.calls.lock().remove(&conversation);
         }
@@ -228,9 +167,16 @@ impl Call {
         CallReport {
             caller: caller.map_or(LegState::Absent, |caller| caller.leg.state),
             wants_callback: caller.is_some_and(|caller| caller.wants_callback),
+            wants_voicemail: caller.is_some_and(|caller| caller.wants_voicemail),
+            recording: caller.and(self.recorder.state(&self.plan)),
             try_later: self.dials < DIALS_MAX
                 && caller.is_some_and(|caller| matches!(caller.leg.status, Some(408 | 500..600))),
+            try_soon: self.known.recovered
+                && self.dials < BUSY_DIALS_MAX
+                && caller.is_some_and(|caller| matches!(caller.leg.status, Some(486 | 600))),
             legs: legs.collect(),
+            caller_status: caller.and_then(|caller| caller.leg.status),
+            external: self.external.as_ref().map(External::report),
             ..self.known.clone()
         }
     }
@@ -239,12 +185,12 @@ impl Call {
     ///
     /// A callback is offered only while the bridge is below the limit, and counts toward the limit once the caller
     /// presses the callback key. A callback that the cluster has already recorded is placed regardless of the limit.
-    fn attend(&mut self) {
+    fn update_caller(&mut self) {
         let slots = &self.bridge.callback_slots;
         let needs = self
             .caller
             .as_ref()
-            .is_none_or(|caller| caller.leg.stream.key == Some(CALLBACK_KEY));
+            .is_none_or(|caller| caller.leg.key == Some(CALLBACK_KEY));
         if self.callback_slot.is_none() && self.plan.callback.is_some() && self.plan.stage == CallStage::Wait {
             self.callback_slot = needs.then(|| slots.clone().try_acquire_owned().ok()).flatten();
             if self.callback_slot.is_none() && (needs || slots.available_permits() == 0) {
@@ -252,13 +198,22 @@ impl Call {
             }
         }
         if let Some(caller) = &mut self.caller {
-            caller.attend(&self.plan, &self.bridge.sounds);
+            if self.plan.stage != CallStage::Ivr {
+                caller.update(&self.plan, &self.bridge.sounds);
+            } else if let Some(result) = caller.run_ivr(&self.bridge, &self.known) {
+                self.known.ivr = Some(result);
+                self.callback_slot = caller
+                    .wants_callback
+                    .then(|| slots.clone().try_acquire_owned().ok())
+                    .flatten();
+            }
         }
     }
 
     fn follow(&mut self, plan: CallPlan) -> Result<()> {
         self.plan = plan;
-        self.attend();
+        self.follow_external()?;
+        self.update_caller();
         // A leg that has ended is still reported until the plan removes its seat.
         self.agents.retain(|agent, (seat, leg)| {
             let now = self.plan.seats.iter().find(|now| now.agent == *agent);
@@ -268,13 +223,24 @@ impl Call {
         for seat in &self.plan.seats {
             let leg = match &seat.phone {
                 _ if self.agents.contains_key(&seat.agent) => continue,
+                _ if seat.barred => {
+                    tracing::warn!(agent = %seat.agent, "the agent's phone number is not an allowed destination");
+                    Leg::rejected(403, RING_AGAIN)?
+                }
                 Some(phone) => {
                     let pause = if self.rung.insert(seat.agent) {
                         Duration::ZERO
                     } else {
                         RING_AGAIN
                     };
-                    sip::ring(&self.bridge, (&self.known.from, phone), true, pause)?
+                    let dial = sip::Dial {
+                        from: &self.known.from,
+                        to: phone,
+                        is_agent: true,
+                        delay: pause,
+                        ..sip::Dial::default()
+                    };
+                    sip::dial(&self.bridge, dial)?
                 }
                 // A softphone rings in the browser, and connects once its agent has accepted.
                 None if !is_in(seat.role) => continue,
@@ -288,11 +254,56 @@ impl Call {
             && self.plan.stage == CallStage::Talk
             && self.has(SeatRole::Owner)
         {
-            let leg = sip::ring(&self.bridge, (&self.known.to, number), false, Duration::ZERO)?;
+            let dial = sip::Dial {
+                from: self.caller_id(),
+                to: number,
+                ..sip::Dial::default()
+            };
+            let leg = sip::dial(&self.bridge, dial)?;
             self.caller = Some(Caller::new(leg));
             self.dials = self.dials.saturating_add(1);
         }
         Ok(())
+    }
+
+    fn caller_id(&self) -> &str {
+        self.plan.caller_id.as_deref().unwrap_or(&self.known.to)
+    }
+
+    /// Dials or drops the external party. If the agents leave while it is connected, it keeps a caller who dialed in.
+    /// A call that the bridge dialed ends instead, or one agent could leave any number of toll calls running.
+    fn follow_external(&mut self) -> Result<()> {
+        let wanted = self.plan.external.as_ref();
+        if let Some(external) = self
+            .external
+            .take_if(|it| wanted.is_none_or(|party| party.turn != it.turn))
+            && self.plan.stage == CallStage::Over
+            && self.dials == 0
+            && external.leg.state == LegState::Up
+            && let Some(caller) = self.caller.take_if(|caller| caller.leg.state == LegState::Up)
+        {
+            self.bridge.tasks.spawn(external.relay(self.bridge.clone(), caller.leg));
+        }
+        if let Some(party) = wanted.filter(|_| self.external.is_none() && self.caller.is_some()) {
+            self.external = Some(External::dial(&self.bridge, self.caller_id(), party)?);
+        }
+        Ok(())
+    }
+
+    /// Sends the external party one frame, and the keys of the agent, who may have to get through its phone menu.
+    fn send_to_external(&mut self, voices: &[(AgentId, SeatRole, Frame)], of_caller: Option<&Frame>) {
+        let Some(External { leg, .. }) = self.external.as_mut().filter(|it| it.leg.is_there()) else {
+            return;
+        };
+        let mut owner = self.agents.values().filter(|(seat, _)| seat.role == SeatRole::Owner);
+        if let Some(key) = owner.find_map(|(_, leg)| leg.key) {
+            leg.stream.send_key(key);
+        }
+        let is_private = |role| matches!(role, SeatRole::Whisper | SeatRole::Monitor);
+        let heard = voices
+            .iter()
+            .filter(|(agent, role, _)| *agent != external::VOICE && !is_private(*role));
+        leg.stream.send(&mix(heard.map(|(.., said)| said).chain(of_caller)));
     }
 
     fn connect(&mut self, desk: Arrival) {
@@ -316,33 +327,41 @@ impl Call {
             .agents
             .values()
             .filter(|(seat, leg)| is_in(seat.role) && leg.is_there());
-        let voices: Vec<_> = there.map(|(seat, leg)| (seat.agent, seat.role, leg.said)).collect();
+        let mut voices: Vec<_> = there.map(|(seat, leg)| (seat.agent, seat.role, leg.said)).collect();
+        voices.extend(self.external.as_mut().and_then(External::listen));
         let may_talk = self.plan.stage == CallStage::Talk && self.has(SeatRole::Owner) && !self.has(SeatRole::Consult);
         let mut of_caller = None;
         if let Some(caller) = &mut self.caller {
             caller.leg.listen();
         }
-        self.attend();
+        self.update_caller();
+        self.announce_recording();
         if let Some(caller) = &mut self.caller {
             if caller.leaves && (caller.notice.is_empty() || !caller.leg.is_there()) {
-                self.caller = None;
-                self.send_recording();
+                self.release_caller();
             } else if may_talk && caller.leg.is_there() && caller.notice.is_empty() {
                 let heard = voices
                     .iter()
                     .filter(|(_, role, _)| matches!(role, SeatRole::Owner | SeatRole::Conference));
                 let (heard, said) = (mix(heard.map(|(.., said)| said)), caller.leg.said);
+                for (seat, leg) in self.agents.values() {
+                    if let (SeatRole::Owner | SeatRole::Conference, Some(key)) = (seat.role, leg.key) {
+                        caller.leg.stream.send_key(key);
+                    }
+                }
                 caller.leg.stream.send(&heard);
                 caller.has_talked = true;
                 of_caller = Some(said);
-                if self.plan.record {
-                    self.record(&mix([&heard, &said].into_iter()));
-                }
+                self.recorder
+                    .record(&self.bridge, &self.plan, || mix([&heard, &said].into_iter()));
+            } else if caller.leg.state == LegState::Ringing {
+                of_caller = Some(caller.leg.progress());
             } else if caller.leg.is_there() {
-                let frame = caller.alone(self.bridge.sounds.get("music"));
+                let frame = caller.next_frame(self.bridge.sounds.get("music"));
                 caller.leg.stream.send(&frame);
             }
         }
+        self.send_to_external(&voices, of_caller.as_ref());
         for (seat, leg) in self
             .agents
             .values_mut()
@@ -355,32 +374,33 @@ impl Call {
         }
     }
 
-    fn record(&mut self, frame: &Frame) {
-        if self.recording.is_empty() {
-            self.recording_at_ms = now_ms();
-        }
-        self.recording.extend(frame);
-        if self.recording.len() >= PART_SAMPLES {
-            self.send_recording();
+    /// Queues the recording notice or the question for consent, and handles the caller's answer.
+    fn announce_recording(&mut self) {
+        let sound = |name: &str| self.bridge.sounds.get(name);
+        if let Some(caller) = self
+            .caller
+            .as_mut()
+            .filter(|caller| !caller.leaves && caller.leg.is_there())
+            && let Some(prompt) = self
+                .recorder
+                .prompt(&self.plan, caller.leg.key, caller.has_talked, sound)
+        {
+            if caller.leg.key.is_some() {
+                caller.notice.clear();
+            }
+            caller.notice.extend(prompt);
         }
     }
 
-    fn send_recording(&mut self) {
-        let samples = std::mem::take(&mut self.recording);
-        let Some(conversation) = self.known.conversation.filter(|_| !samples.is_empty()) else {
-            return;
-        };
-        let (bridge, at_ms) = (self.bridge.clone(), self.recording_at_ms);
-        self.bridge.tasks.spawn(async move {
-            let sent = async {
-                let wav = tokio::task::spawn_blocking(move || sounds::wav(&samples)).await??;
-                bridge.nodes.upload(conversation, at_ms, wav.into()).await
-            };
-            if let Err(error) = sent.await {
-                bridge.metrics.recordings_lost.increment(1);
-                tracing::error!(%conversation, "failed to store a call recording or its transcript: {error:#}");
-            }
-        });
+    /// Hangs up on the caller, or passes them to voicemail.
+    fn release_caller(&mut self) {
+        let (bridge, report) = (&self.bridge, self.report());
+        if let Some((caller, plan)) = self.caller.take().zip(self.plan.voicemail) {
+            bridge
+                .tasks
+                .spawn(voicemail::record(bridge.clone(), caller.leg, report, plan));
+        }
+        self.recorder.finish(bridge, self.known.conversation);
     }
 }
 

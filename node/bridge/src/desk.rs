@@ -12,7 +12,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use protocol::bridge::DeskOffer;
+use call_control::{DeskOffer, TestCall, TestDial};
 use routing::ids::AgentId;
 use runtime::secrets::is_same_secret;
 use serde_json::{Value, json};
@@ -41,9 +41,45 @@ pub(super) fn router(bridge: Arc<Bridge>) -> Router {
     let alive = async |State(bridge): State<Arc<Bridge>>| Json(json!({ "calls": bridge.calls.lock().len() }));
     Router::new()
         .route("/livez", get(alive))
+        .route("/readyz", get(ready))
+        .route("/ping", post(ping))
+        .route("/test-call", post(test_call))
         .route("/metrics", get(super::telemetry::render))
         .route("/softphone", post(softphone))
         .with_state(bridge)
+}
+
+fn authenticate(bridge: &Bridge, headers: &HeaderMap) -> Result<(), StatusCode> {
+    let given = headers
+        .get(header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
+    let is_valid = given.is_some_and(|given| is_same_secret(given, &bridge.nodes.secret));
+    is_valid.then_some(()).ok_or(StatusCode::UNAUTHORIZED)
+}
+
+async fn ready(State(bridge): State<Arc<Bridge>>) -> (StatusCode, &'static str) {
+    match *bridge.membership.is_ready.borrow() && !bridge.nodes.are_away() {
+        true => (StatusCode::OK, "the bridge is ready"),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "not ready"),
+    }
+}
+
+/// Returns the bridge's name, so that a node can check where a URL leads.
+async fn ping(State(bridge): State<Arc<Bridge>>, headers: HeaderMap) -> Result<Json<String>, StatusCode> {
+    authenticate(&bridge, &headers)?;
+    Ok(Json(bridge.membership.status.borrow().name.clone()))
+}
+
+async fn test_call(
+    State(bridge): State<Arc<Bridge>>,
+    headers: HeaderMap,
+    Json(dial): Json<TestDial>,
+) -> Result<Json<Option<TestCall>>, StatusCode> {
+    authenticate(&bridge, &headers)?;
+    super::test_call::start(&bridge, &dial).map(Json).map_err(|error| {
+        tracing::warn!("failed to place a test call: {error:#}");
+        StatusCode::SERVICE_UNAVAILABLE
+    })
 }
 
 async fn softphone(
@@ -51,12 +87,7 @@ async fn softphone(
     headers: HeaderMap,
     Json(offer): Json<DeskOffer>,
 ) -> Result<Json<Value>, StatusCode> {
-    let given = headers
-        .get(header::AUTHORIZATION)
-        .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    if !given.is_some_and(|given| is_same_secret(given, &bridge.nodes.secret)) {
-        return Err(StatusCode::UNAUTHORIZED);
-    }
+    authenticate(&bridge, &headers)?;
     let call = bridge
         .calls
         .lock()
@@ -96,13 +127,13 @@ async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
         "flags": ["generate-mid"], "replace": ["origin", "session-connection"],
     });
     let answer = rtpengine(bridge, answer).await?;
-    tell.send_replace(Signalled::Up(peer));
+    tell.send_replace(Signalled::Up(peer.at(bridge.media_address)));
     Ok((leg, answer))
 }
 
 /// Sends a command over rtpengine's "ng" control protocol and returns the SDP in the response. Retries use the same
 /// request ID (cookie), so rtpengine runs the command only once.
-async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
+pub(super) async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     socket.connect(bridge.rtpengine).await?;
     let cookie = format!("{:x} ", rand::random::<u64>());
@@ -113,7 +144,11 @@ async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
             let length = length.with_context(|| format!("cannot reach rtpengine at {}", bridge.rtpengine))?;
             let answer: Value =
                 serde_json::from_slice(bytes[..length].strip_prefix(cookie.as_bytes()).unwrap_or_default())?;
-            ensure!(answer["result"] == "ok", "rtpengine error: {}", answer["error-reason"]);
+            ensure!(
+                matches!(answer["result"].as_str(), Some("ok" | "pong")),
+                "rtpengine error: {}",
+                answer["error-reason"]
+            );
             return Ok(answer["sdp"].as_str().unwrap_or_default().to_owned());
         }
     }

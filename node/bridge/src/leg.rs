@@ -4,9 +4,10 @@
 
 use std::time::{Duration, Instant};
 
-use protocol::bridge::LegState;
-use tokio::sync::watch;
+use call_control::LegState;
+use tokio::sync::{mpsc, watch};
 
+use super::dtmf::{self, Source};
 use super::rtp::{FRAME, Frame, Peer, Stream};
 
 /// How long a SIP connection may go without RTP packets before it is considered failed.
@@ -18,11 +19,15 @@ const HOLD_MAX: Duration = Duration::from_secs(3_600);
 const DESK_SILENCE: Duration = Duration::from_secs(2);
 /// How long a browser softphone may go without sending RTP packets before its connection is considered failed.
 const DESK_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How long early media may pause before the local ringback tone takes over.
+const EARLY_MEDIA_PAUSE: Duration = Duration::from_millis(500);
 
 /// The state of a leg as reported by its signaling task.
 #[derive(Clone, Debug)]
 pub(super) enum Signalled {
     Ringing,
+    /// The call is not answered yet, but the network may send ringback or an announcement.
+    EarlyMedia(Peer),
     Up(Peer),
     HungUp,
     /// The leg failed, with the SIP status code if there is one.
@@ -38,6 +43,12 @@ pub(super) struct Leg {
     pub refer_to: Option<String>,
     /// The audio that was received in the last frame.
     pub said: Frame,
+    /// The key (`0`-`9`, `*`, `#` or `A`-`D`) that was pressed. Each press appears for exactly one frame.
+    pub key: Option<char>,
+    /// The keys that arrive by SIP INFO.
+    pub info_keys: Option<mpsc::Receiver<char>>,
+    /// The position in the ringback tone, in samples.
+    ringback_at: u32,
     pub is_desk: bool,
     signalled: watch::Receiver<Signalled>,
     changed: Instant,
@@ -53,11 +64,24 @@ impl Leg {
             status: None,
             refer_to: None,
             said: [0; FRAME],
+            key: None,
+            info_keys: None,
+            ringback_at: 0,
             is_desk,
             signalled,
             changed: Instant::now(),
         };
         Ok((leg, tell))
+    }
+
+    /// Creates a leg that dials nothing, and fails with a SIP status after `delay`.
+    pub(super) fn rejected(status: u16, delay: Duration) -> std::io::Result<Self> {
+        let (leg, tell) = Self::new(false)?;
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            tell.send_replace(Signalled::Failed(Some(status)));
+        });
+        Ok(leg)
     }
 
     pub(super) fn is_over(&self) -> bool {
@@ -75,6 +99,7 @@ impl Leg {
 
     /// Applies signaling changes, receives one frame of audio, and checks for an RTP timeout.
     pub(super) fn listen(&mut self) {
+        self.key = None;
         if self.is_over() {
             return;
         }
@@ -85,15 +110,18 @@ impl Leg {
             self.changed = Instant::now();
             match news {
                 Signalled::Ringing => {}
+                Signalled::EarlyMedia(peer) => self.stream.peer = Some(peer),
                 Signalled::Up(peer) => (self.state, self.stream.peer) = (LegState::Up, Some(peer)),
-                // Hanging up while the caller is on hold is treated as a failed transfer.
-                Signalled::HungUp if self.holds() => self.state = LegState::Failed,
                 Signalled::HungUp => self.state = LegState::HungUp,
                 Signalled::Failed(status) => (self.state, self.status) = (LegState::Failed, status),
                 Signalled::Referred(to) => (self.state, self.refer_to) = (LegState::Failed, Some(to)),
             }
         }
         self.said = self.stream.receive();
+        if let Some(key) = self.info_keys.as_mut().and_then(|keys| keys.try_recv().ok()) {
+            self.stream.keypad.press(key, Source::Info);
+        }
+        self.key = self.stream.keypad.pop();
         let heard = self.stream.heard;
         let patience = match self.is_desk {
             true => DESK_WAIT_MAX,
@@ -107,6 +135,22 @@ impl Leg {
             let is_heard = heard.is_some_and(|heard| heard.elapsed() < DESK_SILENCE);
             self.state = if is_heard { LegState::Up } else { LegState::Ringing };
         }
+    }
+
+    /// Returns the next frame of call progress audio for a ringing leg: early media while it arrives, and otherwise a
+    /// local ringback tone (RFC 3960, section 3.2).
+    pub(super) fn progress(&mut self) -> Frame {
+        // Some networks send early media only after they have received packets.
+        self.stream.send(&[0; FRAME]);
+        if self
+            .stream
+            .heard
+            .is_some_and(|heard| heard.elapsed() < EARLY_MEDIA_PAUSE)
+        {
+            return self.said;
+        }
+        self.ringback_at += FRAME as u32;
+        dtmf::ringback(self.ringback_at)
     }
 
     /// Replaces this leg with a new softphone connection. The RTP timeout is not reset, so a softphone that keeps

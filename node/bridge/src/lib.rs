@@ -26,16 +26,25 @@
 //! authentication, NAT traversal, encryption and all codecs except PCMU are left to Kamailio and rtpengine.
 
 mod call;
+mod caller;
 mod desk;
+mod dtmf;
+mod external;
+mod heartbeat;
+mod ivr;
 mod leg;
+mod membership;
 mod nodes;
+mod recording;
 mod rtp;
 mod sip;
 mod sounds;
 mod telemetry;
+mod test_call;
+mod voicemail;
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +61,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::membership::Membership;
 use self::nodes::Nodes;
 use self::sip::Sip;
 use self::sounds::Sounds;
@@ -60,6 +70,7 @@ use self::telemetry::Metrics;
 const SECRET: &str = "KAIWA_VOICE_LINE_SECRET";
 /// The time allowed at shutdown for hanging up and uploading the last recordings.
 const STOP_MAX: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The command-line arguments of `kaiwa bridge`.
 #[derive(Debug, Args)]
@@ -83,12 +94,24 @@ pub struct BridgeArgs {
     /// Control address of rtpengine (its `listen-ng` setting)
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:2223")]
     rtpengine: SocketAddr,
+    /// Local address of rtpengine's media ports, if it advertises a public address behind NAT
+    #[arg(long, value_name = "IP")]
+    media_address: Option<Ipv4Addr>,
     /// SIP port on 127.0.0.1 on which to accept calls from Kamailio
     #[arg(long, value_name = "PORT", default_value_t = 5070)]
     sip_port: u16,
-    /// HTTP address to listen on, which nodes reach through the voice line's `bridge_url`
+    /// HTTP address to listen on
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7600")]
     listen: SocketAddr,
+    /// URL at which nodes reach --listen (default: the voice line's `bridge_url`)
+    #[arg(long, value_name = "URL")]
+    url: Option<reqwest::Url>,
+    /// Name that is unique within the voice line (default: from the host name, --kamailio and --sip-port)
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Time for calls to finish after SIGTERM, while new calls go to other bridges
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    drain_seconds: u32,
     /// Maximum number of concurrent callers (further callers get a busy signal)
     #[arg(long, value_name = "N", default_value_t = 200)]
     calls_max: u16,
@@ -100,6 +123,8 @@ pub struct BridgeArgs {
 /// The state that all calls share.
 struct Bridge {
     nodes: Nodes,
+    membership: Membership,
+    media_address: Option<Ipv4Addr>,
     sip: Sip,
     sounds: Sounds,
     rtpengine: SocketAddr,
@@ -131,7 +156,8 @@ impl Bridge {
 ///
 /// # Errors
 ///
-/// Fails if the secret or the sounds are missing, a port cannot be bound, or calls are still open 20 seconds after the signal.
+/// Fails if the secret or the sounds are missing, a port cannot be bound, another bridge takes the same name, or
+/// hanging up and uploading take more than 20 seconds.
 pub async fn run(args: BridgeArgs) -> Result<()> {
     let filter = "info,rsipstack=error".to_owned();
     runtime::logging::install(&LogSettings {
@@ -145,14 +171,14 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         .await
         .with_context(|| format!("cannot bind --listen {}", args.listen))?;
     let nodes = Nodes::new(&args, secret)?;
-    // Fetch these before accepting calls, so that every call in the list is known to have no legs.
-    let open = nodes.open_calls().await;
     let (sip, requests) = Sip::listen(args.sip_port, args.kamailio).await?;
     let bridge = Arc::new(Bridge {
         nodes,
+        membership: Membership::new(&args)?,
         sip,
         sounds,
         rtpengine: args.rtpengine,
+        media_address: args.media_address,
         calls: Mutex::default(),
         caller_slots: Arc::new(Semaphore::new(args.calls_max.into())),
         calls_max: args.calls_max.into(),
@@ -161,20 +187,49 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });
-    tracing::info!(voice_line = args.voice_line, open = open.len(), "bridge started");
-    for report in open {
-        call::begin(&bridge, report, None);
-    }
     tokio::spawn(sip::serve(bridge.clone(), call::begin, requests));
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        served = axum::serve(listener, desk::router(bridge.clone())).into_future() => served?,
-        _ = terminate.recv() => {}
-        _ = tokio::signal::ctrl_c() => {}
-    }
-    bridge.caller_slots.close();
+    tokio::spawn(heartbeat::check_health(bridge.clone()));
+    let serve = async {
+        while !bridge.membership.takes_calls() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        tracing::info!(voice_line = args.voice_line, "bridge started");
+        axum::serve(listener, desk::router(bridge.clone())).await
+    };
+    let result = tokio::select! {
+        served = serve => served.context("the HTTP server failed"),
+        replaced = heartbeat::run(&bridge) => replaced,
+        drained = drain_on_signal(&bridge, Duration::from_secs(args.drain_seconds.into())) => drained,
+    };
+    bridge.membership.update(|status| status.draining = true);
+    bridge.membership.instance().ended.cancel();
     bridge.stopping.cancel();
     bridge.tasks.close();
-    let stopped = tokio::time::timeout(STOP_MAX, bridge.tasks.wait()).await;
+    let finished = tokio::time::timeout(STOP_MAX, bridge.tasks.wait());
+    let (stopped, ()) = tokio::join!(finished, heartbeat::sign_off(&bridge));
+    result?;
     stopped.context("shutdown timed out before all calls were ended and all recordings uploaded")
+}
+
+/// Waits for SIGINT, or for SIGTERM and then up to `limit` for calls and uploads to end. A second signal ends the wait.
+async fn drain_on_signal(bridge: &Bridge, limit: Duration) -> Result<()> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    tokio::select! {
+        _ = terminate.recv() => bridge.membership.update(|status| status.draining = true),
+        _ = interrupt.recv() => return Ok(()),
+    }
+    let idle = async {
+        // Unsent audio exists only in memory, and its next attempt can be further away than `STOP_MAX`.
+        while bridge.callers() > 0 || !bridge.sip.is_idle() || bridge.nodes.has_unsent_audio() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        // A callback that has just ended would be dialed again unless its last report reaches the cluster.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    };
+    tokio::select! {
+        _ = tokio::time::timeout(limit, idle) => {}
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+    }
+    Ok(())
 }

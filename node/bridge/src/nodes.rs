@@ -6,21 +6,23 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 use axum::body::Bytes;
 use backon::{ExponentialBuilder, Retryable};
-use protocol::bridge::{CallPlan, CallReport, OpenCalls};
+use call_control::{AssignedCalls, BridgeHeartbeat, CallPlan, CallReport, NewVoicemail, StartedVoicemail};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use routing::ids::ConversationId;
-use routing::limits::CALL_RETENTION_MS;
-use tokio::sync::Semaphore;
+use routing::limits::{CALL_RETENTION_MS, IDEMPOTENCY_TTL_MS};
+use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use super::BridgeArgs;
 
 /// The default timeout for requests to a node. It must be longer than the node's long-poll timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
-/// The timeout for uploading a call recording. It must allow time for a speech model to transcribe the recording.
-const UPLOAD_MAX: Duration = Duration::from_secs(900);
+/// The timeout for uploading a call recording or a voicemail.
+const UPLOAD_MAX: Duration = Duration::from_secs(120);
+/// The timeout for a heartbeat. It leaves time to try another node before the bridge's 10-second lease expires.
+const HEARTBEAT_MAX: Duration = Duration::from_secs(4);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(120);
+const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The maximum total size in bytes of the recordings that wait in memory for upload (about 18 hours of audio).
 const UNSENT_MAX_BYTES: usize = 1 << 30;
 
@@ -34,6 +36,22 @@ fn is_final(error: &anyhow::Error) -> bool {
         error.downcast_ref(),
         Some(Refused(StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, _))
     )
+}
+
+/// The conversation that receives uploaded audio.
+pub(super) enum Destination {
+    Call(ConversationId),
+    /// A conversation that must be started first.
+    Voicemail(NewVoicemail),
+}
+
+impl std::fmt::Display for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Call(conversation) => write!(f, "the recording of {conversation}"),
+            Self::Voicemail(voicemail) => write!(f, "the voicemail of call {}", voicemail.call.call),
+        }
+    }
 }
 
 pub(super) struct Nodes {
@@ -70,7 +88,7 @@ impl Nodes {
     }
 
     /// Sends one request to the current node. After a failure, later requests go to the next node.
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         method: Method,
         path: &str,
@@ -93,6 +111,11 @@ impl Nodes {
         ))
     }
 
+    /// Returns whether a recording or a voicemail is waiting for upload.
+    pub(super) fn has_unsent_audio(&self) -> bool {
+        self.unsent.available_permits() < UNSENT_MAX_BYTES
+    }
+
     pub(super) fn are_away(&self) -> bool {
         self.in_trouble.load(Ordering::Relaxed)
     }
@@ -111,14 +134,13 @@ impl Nodes {
         tried.ok()
     }
 
-    pub(super) async fn open_calls(&self) -> Vec<CallReport> {
-        loop {
-            let asked = self.ask(Method::GET, "calls", |request| request.timeout(10 * ANSWER_MAX));
-            let tried = async { Ok(asked.await?.json().await?) };
-            if let Some(OpenCalls { calls }) = self.or_pause(tried.await).await {
-                return calls;
-            }
-        }
+    /// Sends a heartbeat. Returns `None` if it must be retried.
+    pub(super) async fn heartbeat(&self, heartbeat: &BridgeHeartbeat) -> Option<AssignedCalls> {
+        let asked = self.ask(Method::POST, "heartbeat", |request| {
+            request.timeout(HEARTBEAT_MAX).json(heartbeat)
+        });
+        let tried = async { Ok(asked.await?.json().await?) };
+        self.or_pause(tried.await).await
     }
 
     /// Reports a call's state and returns the cluster's instructions for the call, or `None` if the request must be
@@ -136,27 +158,55 @@ impl Nodes {
             .await;
     }
 
-    /// Uploads a call recording, retrying with backoff. Gives up after `CALL_RETENTION_MS`, because the cluster expects
-    /// recordings for only that long after a call ends.
-    pub(super) async fn upload(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<()> {
+    /// Returns the line's synthesized voicemail greeting as a WAV file, or no bytes if there is none.
+    pub(super) async fn voicemail_greeting(&self) -> Result<Bytes> {
+        Ok(self
+            .ask(Method::GET, "voicemail-greeting", |request| request)
+            .await?
+            .bytes()
+            .await?)
+    }
+
+    async fn conversation_of(&self, destination: &Destination) -> Result<ConversationId> {
+        match destination {
+            Destination::Call(conversation) => Ok(*conversation),
+            Destination::Voicemail(voicemail) => {
+                let response = self
+                    .ask(Method::POST, "voicemails", |request| request.json(voicemail))
+                    .await?;
+                Ok(response.json::<StartedVoicemail>().await?.conversation)
+            }
+        }
+    }
+
+    /// Uploads audio, retrying with backoff. Gives up on a call recording when the cluster no longer expects it, and on
+    /// a voicemail when the cluster would no longer recognize a repeated request.
+    pub(super) async fn upload(&self, to: &Destination, at_ms: u64, wav: Bytes) -> Result<()> {
         let Ok(_room) = self.unsent.try_acquire_many(wav.len().try_into()?) else {
             bail!("the buffer for unsent recordings is full ({UNSENT_MAX_BYTES} bytes)");
         };
-        let path = format!("files?conversation={conversation}&at_ms={at_ms}");
-        let until = Instant::now() + Duration::from_millis(CALL_RETENTION_MS);
+        let retry_ms = match to {
+            Destination::Call(_) => CALL_RETENTION_MS,
+            Destination::Voicemail(_) => IDEMPOTENCY_TTL_MS,
+        };
+        let until = Instant::now() + Duration::from_millis(retry_ms);
         let backoff = ExponentialBuilder::new()
             .with_min_delay(RETRY_PAUSE)
             .with_max_delay(UPLOAD_PAUSE_MAX)
             .without_max_times();
-        let attempt = || {
+        let conversation = OnceCell::new();
+        let attempt = || async {
+            let conversation = conversation.get_or_try_init(|| self.conversation_of(to)).await?;
+            let path = format!("files?conversation={conversation}&at_ms={at_ms}");
             self.ask(Method::POST, &path, |request| {
                 request.timeout(UPLOAD_MAX).body(wav.clone())
             })
+            .await
         };
         attempt
             .retry(backoff)
             .when(|error| Instant::now() < until && !is_final(error))
-            .notify(|error, _| tracing::warn!(%conversation, "recording upload failed, retrying: {error:#}"))
+            .notify(|error, _| tracing::warn!("failed to upload {to}, retrying: {error:#}"))
             .await
             .map(drop)
     }

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use audio_codec_algorithms::{decode_ulaw, encode_ulaw};
 use rtp_rs::{RtpPacketBuilder, RtpReader};
 
+use super::dtmf::{self, Keypad};
+
 pub(super) const FRAME_TIME: Duration = Duration::from_millis(20);
 pub(super) const FRAME: usize = 160;
 pub(super) type Frame = [i16; FRAME];
@@ -21,6 +23,15 @@ const BUFFER_MAX: usize = 12 * FRAME;
 const LATE_MAX: u16 = 50;
 /// The maximum number of RTP packets read from the socket in each 20 ms audio frame.
 const READ_MAX: usize = 32;
+/// The socket is read until it is empty once in this many frames. In the others, reading stops when the jitter buffer
+/// has enough audio, which saves one of a stream's three system calls.
+const DRAIN_EVERY: u8 = 4;
+/// The length of an outgoing key press, and of the pause after it, in frames.
+const KEY_FRAMES: u32 = 5;
+/// The number of times that the last packet of a key press is sent (RFC 4733, section 2.5.1.4).
+const KEY_END_PACKETS: u32 = 3;
+/// The length of an RTP header without extensions, in bytes.
+const HEADER: usize = 12;
 
 /// The remote endpoint of a stream, parsed from its session description (SDP, RFC 8866).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +47,14 @@ pub(super) struct Peer {
 }
 
 impl Peer {
+    /// Replaces the host that rtpengine advertises, which the bridge cannot reach if it is behind NAT.
+    pub(super) fn at(mut self, host: Option<Ipv4Addr>) -> Self {
+        if let Some(host) = host.filter(|_| !self.address.ip().is_unspecified()) {
+            self.address.set_ip(host.into());
+        }
+        self
+    }
+
     /// Parses a session description. Returns `None` if it is invalid or has no PCMU audio stream over IPv4.
     pub(super) fn read(sdp: &[u8]) -> Option<Self> {
         let sdp = String::from_utf8_lossy(sdp);
@@ -74,6 +93,19 @@ impl Peer {
         })
     }
 
+    /// Returns whether the peer supports RFC 4733 events.
+    pub(super) fn has_key_events(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// Returns the same streams with audio in both directions, as the basis for a new offer.
+    pub(super) fn resumed(&self) -> Self {
+        Self {
+            direction: "sendrecv",
+            ..self.clone()
+        }
+    }
+
     /// Returns whether the peer has put the call on hold.
     pub(super) fn holds(&self) -> bool {
         matches!(self.direction, "recvonly" | "inactive") || self.address.ip().is_unspecified()
@@ -84,7 +116,7 @@ impl Peer {
 pub(super) fn describe(port: u16, version: u64, offer: Option<&Peer>) -> String {
     let (keys, direction) = offer.map_or((Some(101), "sendrecv"), |peer| (peer.keys, peer.direction));
     let keys = keys
-        .map(|keys| format!(" {keys}\r\na=rtpmap:{keys} telephone-event/8000"))
+        .map(|keys| format!(" {keys}\r\na=rtpmap:{keys} telephone-event/8000\r\na=fmtp:{keys} 0-15"))
         .unwrap_or_default();
     let audio = format!("m=audio {port} RTP/AVP 0{keys}\r\na=rtpmap:0 PCMU/8000\r\na=ptime:20\r\na={direction}\r\n");
     let streams: String = match offer {
@@ -157,9 +189,11 @@ pub(super) struct Stream {
     pub peer: Option<Peer>,
     /// The time at which the last packet arrived.
     pub heard: Option<Instant>,
-    /// The DTMF key that was pressed during the last frame.
-    pub key: Option<u8>,
+    pub keypad: Keypad,
+    /// The keys to send, each with the number of frames for which it has been sent.
+    outgoing_keys: VecDeque<(char, u32)>,
     buffer: JitterBuffer,
+    frames_since_drain: u8,
     source: u32,
     /// The frame counter for RTP timestamps. It also advances while the call is on hold.
     frames: u32,
@@ -183,8 +217,10 @@ impl Stream {
             _control: control,
             peer: None,
             heard: None,
-            key: None,
+            keypad: Keypad::default(),
+            outgoing_keys: VecDeque::new(),
             buffer: JitterBuffer::default(),
+            frames_since_drain: 0,
             source: rand::random(),
             frames: rand::random(),
             sent: rand::random::<u8>().into(),
@@ -193,8 +229,11 @@ impl Stream {
 
     pub(super) fn receive(&mut self) -> Frame {
         let mut bytes = [0; 1500];
-        self.key = None;
+        self.frames_since_drain = (self.frames_since_drain + 1) % DRAIN_EVERY;
         for _ in 0..READ_MAX {
+            if self.frames_since_drain != 0 && self.buffer.samples() >= BUFFER_MIN {
+                break;
+            }
             let Ok((length, from)) = self.socket.recv_from(&mut bytes) else {
                 break;
             };
@@ -206,32 +245,68 @@ impl Stream {
             self.heard = Some(Instant::now());
             match packet.payload_type() {
                 PCMU => self.buffer.put(packet.sequence_number().into(), packet.payload()),
-                kind if Some(kind) == peer.keys => self.key = packet.payload().first().copied(),
+                kind if Some(kind) == peer.keys => self.keypad.on_event(packet.timestamp(), packet.payload()),
                 _ => {}
             }
         }
-        self.buffer.take()
+        let mut frame = self.buffer.take();
+        self.keypad.on_audio(&mut frame);
+        frame
+    }
+
+    /// Queues a key press, which replaces the next frames of audio. It is sent as an RFC 4733 event, or as tones if the
+    /// peer does not support events.
+    pub(super) fn send_key(&mut self, key: char) {
+        if self.outgoing_keys.len() < dtmf::QUEUE_MAX {
+            self.outgoing_keys.push_back((key, 0));
+        }
     }
 
     pub(super) fn send(&mut self, frame: &Frame) {
         self.frames = self.frames.wrapping_add(1);
-        let Some(peer) = self.peer.as_ref().filter(|peer| !peer.holds()) else {
-            return;
+        let Some((key, age)) = self.outgoing_keys.pop_front() else {
+            return self.send_audio(frame);
         };
-        self.sent = self.sent.wrapping_add(1);
+        let elapsed = age + 1;
+        if elapsed < 2 * KEY_FRAMES {
+            self.outgoing_keys.push_front((key, elapsed));
+        }
+        match self.peer.as_ref().and_then(|peer| peer.keys).zip(dtmf::code_of(key)) {
+            Some((kind, code)) if elapsed < KEY_FRAMES + KEY_END_PACKETS => {
+                let [.., high, low] = (elapsed.min(KEY_FRAMES) * FRAME as u32).to_be_bytes();
+                let end_and_volume = u8::from(elapsed >= KEY_FRAMES) << 7 | 10;
+                self.send_packet(kind, age, &[code, end_and_volume, high, low]);
+            }
+            None if age < KEY_FRAMES => self.send_audio(&dtmf::tone(key, age * FRAME as u32)),
+            _ => self.send_audio(&[0; FRAME]),
+        }
+    }
+
+    fn send_audio(&mut self, frame: &Frame) {
         let mut sound = [0; FRAME];
         for (byte, sample) in sound.iter_mut().zip(frame) {
             *byte = encode_ulaw(*sample);
         }
+        self.send_packet(PCMU, 0, &sound);
+    }
+
+    /// Sends a packet with the timestamp of `age` frames ago.
+    fn send_packet(&mut self, kind: u8, age: u32, payload: &[u8]) {
+        let Some(peer) = self.peer.as_ref().filter(|peer| !peer.holds()) else {
+            return;
+        };
+        self.sent = self.sent.wrapping_add(1);
         let packet = RtpPacketBuilder::new()
-            .payload_type(PCMU)
+            .payload_type(kind)
+            .marked(kind != PCMU && age == 0)
             .ssrc(self.source)
             .sequence(self.sent.into())
-            .timestamp(self.frames.wrapping_mul(FRAME as u32))
-            .payload(&sound);
-        if let Ok(packet) = packet.build() {
+            .timestamp(self.frames.wrapping_sub(age).wrapping_mul(FRAME as u32))
+            .payload(payload);
+        let mut bytes = [0; HEADER + FRAME];
+        if let Ok(length) = packet.build_into(&mut bytes) {
             // A packet that cannot be sent is dropped, because late audio is useless.
-            let _ = self.socket.send_to(&packet, peer.address);
+            let _ = self.socket.send_to(&bytes[..length], peer.address);
         }
     }
 }

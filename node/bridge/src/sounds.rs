@@ -5,8 +5,8 @@ use std::io::Cursor;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use call_control::CallPlan;
 use hound::{SampleFormat, WavReader, WavSpec, WavWriter};
-use protocol::bridge::CallPlan;
 
 const FORMAT: WavSpec = WavSpec {
     channels: 1,
@@ -57,7 +57,8 @@ impl Sounds {
             .map(|minutes| format!("wait-{minutes}"))
             .find(|name| self.0.contains_key(name));
         let offer = plan.callback.as_ref().map(|_| "callback-offer".to_owned());
-        [position, wait, offer]
+        let voicemail = plan.offers_voicemail.then(|| "voicemail-offer".to_owned());
+        [position, wait, offer, voicemail]
             .iter()
             .flatten()
             .flat_map(|name| self.get(name))
@@ -67,7 +68,12 @@ impl Sounds {
 }
 
 fn samples(path: &Path) -> Result<Vec<i16>> {
-    let reader = WavReader::open(path)?;
+    decode(&std::fs::read(path)?)
+}
+
+/// Decodes a WAV file (8000 Hz, 16-bit mono).
+pub(super) fn decode(wav: &[u8]) -> Result<Vec<i16>> {
+    let reader = WavReader::new(wav)?;
     ensure!(
         reader.spec() == FORMAT,
         "the sound file must be 8000 Hz, 16-bit mono; convert it with: sox IN -r 8000 -b 16 -c 1 OUT"

@@ -66,6 +66,7 @@ mod ticker;
 mod tickets;
 mod token_issuer;
 mod tracker;
+mod voice;
 mod watch;
 mod workforce;
 
@@ -99,6 +100,8 @@ pub struct DemoOptions {
     pub nodes: u64,
     /// The average arrival rate of simulated customers. 0 disables them.
     pub customers_per_minute: u32,
+    /// Whether to run a phone line, which needs Kamailio and rtpengine. It uses ports from `port_base + 300`.
+    pub voice: bool,
 }
 
 impl Default for DemoOptions {
@@ -110,6 +113,7 @@ impl Default for DemoOptions {
             run_time: None,
             nodes: 3,
             customers_per_minute: 10,
+            voice: false,
         }
     }
 }
@@ -120,6 +124,9 @@ impl Default for DemoOptions {
 ///
 /// Fails if the cluster does not start, a message is lost or duplicated, or a timed run completes no conversation.
 pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> {
+    if options.voice {
+        voice::check_programs()?;
+    }
     let dir = data_dir::prepare(&options.data, options.fresh)?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -191,7 +198,12 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     .await?;
     let smtp = TcpListener::bind("127.0.0.1:0").await?;
     let provider_secret = load_or_create_secret(&options.data.join("provider.key"))?;
-    let file = personas::tenant_file(&url, &smtp.local_addr()?.to_string(), &provider_secret)?;
+    let phone_line = if options.voice {
+        voice::resources(base)
+    } else {
+        String::new()
+    };
+    let file = personas::tenant_file(&url, &smtp.local_addr()?.to_string(), &provider_secret, &phone_line)?;
     let (issuer, personas) = personas::load(&cluster, &options.data, file, load_tenant)
         .await
         .context("failed to load the sample tenant")?;
@@ -259,6 +271,15 @@ async fn serve(
 
 impl RunningDemo {
     async fn run(self, options: &DemoOptions, interrupted: &CancellationToken) -> Result<()> {
+        let mut phone_line = None;
+        if options.voice {
+            say("Starting the phone line …");
+            let started = voice::start(&self.fixture, &options.data, options.port_base);
+            let Some(started) = interrupted.run_until_cancelled(started).await else {
+                return Ok(());
+            };
+            phone_line = Some(started?);
+        }
         self.greet(options).await?;
         let Self {
             fixture,
@@ -298,6 +319,7 @@ impl RunningDemo {
             CLOSING
         };
         say("Stopping the demo and verifying messages …");
+        drop(phone_line);
         fixture.draining.cancel();
         if timeout(closing, &mut customers).await.is_err() {
             fixture.shutdown.cancel();
@@ -348,7 +370,7 @@ impl RunningDemo {
         text += &format!(
             "\n  account           {}\n  password          {}\n  admin key         {}\n  tenant            {}\n  \
              supervisor token  {supervisor}\n\nThings to try:\n  - Answer the waiting email and messages. Go online to take live chats.\n  \
-             - Chat with yourself from the sample shop: {}/shop\n  \
+             - Chat with yourself from the sample shop: {}/shop\n  - {}\n  \
              - Sign in to the shop to chat with the AI agent. Its model is a script, not an LLM, so that it works offline.\n  \
              - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  \
              - Inspect the cluster with the admin key: {admin_url}/system\n  - curl -H 'Authorization: Bearer \
@@ -359,6 +381,7 @@ impl RunningDemo {
             cluster.admin_key(),
             self.fixture.issuer.tenant,
             self.fixture.url,
+            voice::hint(options.voice, &options.data),
             urls.first().map_or("", String::as_str),
             cluster.admin_key(),
         );

@@ -21,11 +21,12 @@ const KID: &str = "demo";
 /// The name of the queue reserved for the person running the demo.
 const YOURS: &str = "Website";
 
-/// Returns the sample tenant, with the demo's base URL and SMTP address as its providers.
-pub(super) fn tenant_file(url: &str, smtp: &str, provider_secret: &str) -> Result<TenantFile> {
+/// Returns the sample tenant, with the demo's base URL and SMTP address as its providers. `more` is appended to
+/// its file.
+pub(super) fn tenant_file(url: &str, smtp: &str, provider_secret: &str, more: &str) -> Result<TenantFile> {
     let channels = MESSAGING_CHANNELS.map(|channel| include_str!("shop/messaging.toml").replace("{channel}", channel));
     let text = include_str!("shop/tenant.toml").to_owned() + include_str!("shop/ai_agent.toml") + &channels.concat();
-    let text = text
+    let text = (text + more)
         .replace("{url}", url)
         .replace("{smtp}", smtp)
         .replace("{secret}", provider_secret);
@@ -152,7 +153,13 @@ mod tests {
 
     #[test]
     fn sample_tenant_meets_the_demo_requirements() {
-        let file = tenant_file("http://127.0.0.1:1", "127.0.0.1:2", "a-provider-secret").unwrap();
+        let file = tenant_file(
+            "http://127.0.0.1:1",
+            "127.0.0.1:2",
+            "a-provider-secret-of-sufficient-length",
+            &crate::voice::resources(7400),
+        )
+        .unwrap();
         let yours = file
             .queues
             .iter()

@@ -60,6 +60,7 @@ pub(super) fn router(site: Site) -> Router {
                 include_str!("shop/shop.js"),
             )),
         )
+        .route("/demo/speech/audio/speech", post(crate::voice::speak))
         .route("/demo/practice", get(practice))
         .route("/demo/nodes/{id}/kill", post(kill))
         .route("/demo/nodes/{id}/start", post(start))

@@ -102,7 +102,8 @@ impl UserText<'_> {
             }
             Self::AttributeChanges(changes) => {
                 for (name, mut value) in std::mem::take(changes) {
-                    if let Some(value) = &mut value {
+                    // The voice bridge has yet to dial an external number.
+                    if let Some(value) = value.as_mut().filter(|_| name != routing::channels::EXTERNAL_NUMBER) {
                         redact_value(rules, value);
                     }
                     changes.insert(identifier(name), value);

@@ -53,6 +53,7 @@ const RENAMES: &[(&str, &str, &str)] = &[
     ("canned_response[]", "place", "location"),
     ("customer_field[]", "values", "type"),
     ("tag[]", "retired", "archived"),
+    ("voice_line[]", "callback_prefixes", "allowed_destinations"),
     ("campaign[]", "consent", "consent_field"),
     ("campaign[]", "from", "start_time"),
     ("campaign[]", "until", "end_time"),

@@ -25,6 +25,7 @@ mod automation_action;
 mod automation_rule;
 mod blocklist;
 mod bot;
+mod call_campaign;
 mod campaign;
 mod canned_response;
 mod channel;
@@ -51,7 +52,10 @@ mod stream;
 mod survey;
 mod tag;
 mod team;
+mod voice_audio;
 mod voice_line;
+mod voice_outbound;
+mod voice_trunk;
 mod webhook;
 mod webrtc;
 mod widget;
@@ -65,6 +69,7 @@ pub use automation_action::AutomationAction;
 pub use automation_rule::{AutomationRule, AutomationTrigger, Macro};
 pub use blocklist::{Blocklist, BlocklistEntry};
 pub use bot::Bot;
+pub use call_campaign::CallCampaign;
 pub use campaign::{Campaign, CampaignMessage, fill_template};
 pub use canned_response::CannedResponse;
 pub use channel::{
@@ -75,8 +80,9 @@ pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
 pub use disposition::Disposition;
 pub use flow::{
-    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowBranch, FlowChoose, FlowEnd, FlowHandoff, FlowHttpRequest,
-    FlowOption, FlowPosition, FlowProblem, FlowStep,
+    Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowBranch, FlowCallback, FlowCheckQueue, FlowChoose, FlowEnd,
+    FlowHandoff, FlowHttpRequest, FlowInput, FlowOption, FlowPosition, FlowProblem, FlowSendMessage, FlowStep,
+    FlowVoicemail, Ivr,
 };
 pub use help_center::HelpCenter;
 pub use integration::{Integration, IntegrationLookup, IntegrationNotes, over};
@@ -97,7 +103,10 @@ pub use stream::{Stream, StreamAuthentication, StreamBroker};
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
 pub use team::Team;
+pub use voice_audio::{RecordingConsent, TranscriptionRule, VoicemailSettings};
 pub use voice_line::VoiceLine;
+pub use voice_outbound::{CallingHours, CallingRegion, OutboundCalling, QueueCallerId};
+pub use voice_trunk::{SipTransport, SipTrunk};
 pub use webhook::Webhook;
 pub use webrtc::WebRtc;
 pub use widget::{
@@ -106,7 +115,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 38] = [
+pub const KINDS: [Kind; 40] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -122,7 +131,6 @@ pub const KINDS: [Kind; 38] = [
     Kind::of::<Webhook>(),
     Kind::of::<Stream>(),
     Kind::of::<ChannelAccount>(),
-    Kind::of::<VoiceLine>(),
     Kind::of::<WebRtc>(),
     Kind::of::<Integration>(),
     Kind::of::<ArticleCategory>(),
@@ -131,9 +139,11 @@ pub const KINDS: [Kind; 38] = [
     Kind::of::<AiTool>(),
     Kind::of::<AiAgent>(),
     Kind::of::<Flow>(),
+    Kind::of::<VoiceLine>(),
     Kind::of::<Bot>(),
     Kind::of::<Assistant>(),
     Kind::of::<Campaign>(),
+    Kind::of::<CallCampaign>(),
     Kind::of::<Survey>(),
     Kind::of::<ContactSegment>(),
     Kind::of::<Widget>(),
@@ -145,6 +155,7 @@ pub const KINDS: [Kind; 38] = [
     Kind::of::<ReportSchedule>(),
     Kind::of::<Scorecard>(),
     Kind::of::<SamplingRule>(),
+    Kind::of::<TranscriptionRule>(),
 ];
 
 /// The body of a named configuration resource, such as a webhook or a canned response.

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use jiff::Timestamp;
+use jiff::civil::{Date, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use parking_lot::Mutex;
 
@@ -123,6 +125,27 @@ pub fn current() -> Arc<TimeZones> {
     }
     *current = Some((Instant::now(), Arc::clone(&zones)));
     zones
+}
+
+/// Returns the milliseconds until a daily window from `start` to `end` (`HH:MM`) opens in `zone`, or 0 if it is open.
+/// `days` has the ISO numbers of the weekdays on which it opens, or is empty for all of them.
+pub(crate) fn wait_for_window_ms(start: &str, end: &str, days: &[u16], zone: &str, now_ms: u64) -> Result<u64, String> {
+    let unknown = || format!("unknown time zone `{zone}`; use an IANA name such as Asia/Tokyo");
+    let zone = current().get(zone).ok_or_else(unknown)?;
+    let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX));
+    let now = now.map_err(|error| error.to_string())?.to_zoned(zone.clone());
+    let time = |text: &str| Time::strptime("%H:%M", text).map_err(|error| error.to_string());
+    let (from, until) = (time(start)?, time(end)?);
+    let opens =
+        |day: &Date| days.is_empty() || days.contains(&u16::from(day.weekday().to_monday_one_offset().unsigned_abs()));
+    if opens(&now.date()) && (from..until).contains(&now.time()) {
+        return Ok(0);
+    }
+    let dates = std::iter::successors(Some(now.date()), |day| day.tomorrow().ok());
+    let day = dates.skip(usize::from(now.time() >= from)).take(7).find(opens);
+    let next = day.ok_or("no valid day of the week")?.to_datetime(from).to_zoned(zone);
+    let next_ms = next.map_err(|error| error.to_string())?.timestamp().as_millisecond();
+    Ok(u64::try_from(next_ms).unwrap_or_default().saturating_sub(now_ms).max(1))
 }
 
 #[cfg(test)]

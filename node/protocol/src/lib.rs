@@ -22,7 +22,7 @@
 
 pub mod access;
 pub mod attribute;
-pub mod bridge;
+pub mod audio_notes;
 pub mod channel_health;
 pub mod conversation;
 pub mod email;

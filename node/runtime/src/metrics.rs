@@ -17,6 +17,7 @@ pub mod signals;
 pub mod table;
 #[cfg(test)]
 mod tests;
+pub mod voice;
 pub mod workforce;
 
 use std::fs::File;
@@ -301,6 +302,12 @@ pub fn bot_turn(outcome: &'static str) {
 /// Counts a request to an LLM provider, by outcome: `answered`, `failed` or `over_budget`.
 pub fn model_call(outcome: &'static str) {
     counter!("kaiwa_llm_requests_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts a request to a speech provider, by operation (`synthesize` or `transcribe`) and outcome (`ok` or `failed`).
+pub fn speech_request(operation: &'static str, outcome: &'static str, elapsed: std::time::Duration) {
+    counter!("kaiwa_speech_requests_total", "operation" => operation, "outcome" => outcome).increment(1);
+    histogram!("kaiwa_speech_request_seconds", "operation" => operation).record(elapsed);
 }
 
 /// Counts the input and output tokens of an AI agent's request to its model.

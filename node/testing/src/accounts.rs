@@ -16,7 +16,7 @@ impl TestNode {
         self.resource("secret", "line", json!({"value": "the-secret-of-the-voice-line"}))
             .await
             .ok();
-        let line = json!({"secret": "line", "country": "JP", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+81", "+1"]});
+        let line = json!({"secret": "line", "country": "JP", "bridge_url": "http://127.0.0.1:9", "allowed_destinations": ["+81", "+1"]});
         self.resource("voice_line", "line", line).await.ok();
     }
 

@@ -6,16 +6,19 @@
 //!
 //! Nodes keep no call sessions. If a node fails, the bridge retries its request and audio is not interrupted.
 
+pub(crate) mod caller_id;
+pub(crate) mod dialing;
+pub(crate) mod ivr;
 pub(crate) mod recording;
+mod voicemail;
 
+use call_control::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use engine::service::addresses::{generated_customer_id, unverified_contact};
 use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
-use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
-use protocol::bridge::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegState, SeatRole};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
 use routing::command::{
@@ -31,7 +34,7 @@ use runtime::problem::Problem;
 use text::phone;
 
 /// The channel name of phone calls in routing rules, capacities and reports.
-const CHANNEL: &str = "voice";
+pub(crate) const CHANNEL: &str = "voice";
 /// The name of the `phone` attribute. On a conversation, it holds the caller's number. On an agent, it holds the name
 /// or extension of their phone.
 pub(crate) const PHONE: &str = "phone";
@@ -39,11 +42,13 @@ pub(crate) const PHONE: &str = "phone";
 pub(crate) const DIALED: &str = "dialed";
 /// The conversation attribute that puts a call on hold. The hold applies only while the value equals the current
 /// assignment epoch, so transferring the call ends the hold.
-const ON_HOLD: &str = "staff.on_hold";
+pub(crate) const ON_HOLD: &str = "staff.on_hold";
 /// How long a call waits for the target agent after a transfer made from a phone, in milliseconds.
 const TRANSFER_WAIT_MS: u64 = 15_000;
 /// The delay before retrying a callback that the phone network could not connect, in milliseconds.
 const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
+/// The delay before dialing a caller again who was cut off and is still busy, in milliseconds.
+const CUT_OFF_RETRY_MS: u64 = 15_000;
 /// The text added to the transcript when an agent and the caller are connected. It is a symbol so that it needs no
 /// translation.
 const ANSWERED: &str = "☎";
@@ -91,7 +96,7 @@ pub(crate) fn phone_of(state: &AppState, tenant: TenantId, agent: AgentId) -> Op
     }
 }
 
-fn stage(view: &ConversationView) -> CallStage {
+pub(crate) fn stage(view: &ConversationView) -> CallStage {
     let is_held = view.attributes.get(ON_HOLD) == Some(&Value::Number(view.epoch.0.cast_signed()));
     match view.phase {
         Phase::Waiting | Phase::Offered => CallStage::Wait,
@@ -105,7 +110,13 @@ fn stage(view: &ConversationView) -> CallStage {
 /// Returns a hash of the call's stage, its agents and the caller's presence. A changed hash tells the telephony bridge
 /// to send a new report and fetch the desired call state.
 pub(crate) fn change_marker(view: &ConversationView) -> String {
-    let matters = cluster::codec::encode(&(stage(view), seats(view), view.customer_present));
+    let matters = cluster::codec::encode(&(
+        stage(view),
+        seats(view),
+        view.customer_present,
+        recording::is_pause_requested(view),
+        dialing::external_party(view),
+    ));
     format!("{:x}", xxhash_rust::xxh3::xxh3_64(&matters))
 }
 
@@ -134,6 +145,9 @@ impl AuthenticatedLine {
     /// Updates a call's conversation to match the state reported by the SIP bridge. Returns the plan, which tells the
     /// bridge who should now be connected.
     pub(crate) async fn report(&self, report: &CallReport) -> Result<CallPlan, Problem> {
+        if let Some(plan) = self.ivr_plan(report) {
+            return Ok(plan);
+        }
         let found = async {
             match report.conversation {
                 Some(known) => self.call(known).await,
@@ -141,16 +155,29 @@ impl AuthenticatedLine {
             }
         };
         let mut view = match found.await {
+            Ok(view) if crate::bridges::owner(&view).is_some_and(|owner| owner != report.bridge) => {
+                return Ok(CallPlan {
+                    stage: CallStage::Over,
+                    fenced: true,
+                    ..CallPlan::default()
+                });
+            }
             Ok(view) => view,
             Err(problem) if problem.retry_after_ms.is_some() || problem.status == 500 => return Err(problem),
             Err(problem) => {
                 tracing::info!(tenant = %self.tenant, telephone = self.name, why = problem.detail, "rejected a call");
                 return Ok(CallPlan {
                     stage: CallStage::Over,
+                    voicemail: self.voicemail_after(&problem),
                     ..CallPlan::default()
                 });
             }
         };
+        view = self.track_dialing(view, report).await?;
+        if let Some(plan) = self.divert(&view, report).await? {
+            return Ok(plan);
+        }
+        self.note_recording(&view, report).await?;
         let callback = self.callback(&view, report).await?;
         let answered = self.note_answer(&view, report).await?;
         let mut commands = Vec::from_iter(of_caller(&view, report, callback.as_deref()));
@@ -190,19 +217,25 @@ impl AuthenticatedLine {
             turn,
             role,
             phone: phone_of(&self.state, self.tenant, agent),
+            barred: false,
         };
-        Ok(CallPlan {
+        let plan = CallPlan {
             conversation: Some(conversation),
             mark: change_marker(&view),
+            fenced: false,
             stage,
             seats: seats(&view).into_iter().map(seat).collect(),
             callback,
             position: place.map(|place| place.position),
             wait_ms: place.and_then(|place| Some(place.estimate?.p50_ms)),
             announce_every_ms: self.settings.announce_every_ms,
-            record: self.settings.record,
+            recording: self.recording_plan(&view),
+            offers_voicemail: self.offers_voicemail(&view),
+            voicemail: None,
             answered,
-        })
+            ..CallPlan::default()
+        };
+        Ok(self.plan_dialing(&view, plan))
     }
 
     /// Submits a command and ignores a rejection. A rejection means that a concurrent change to the call took effect
@@ -224,9 +257,11 @@ impl AuthenticatedLine {
 
     /// Returns the number at which to call the customer back, unless the line may not dial it or it is blocked.
     async fn callback(&self, view: &ConversationView, report: &CallReport) -> Result<Option<String>, Problem> {
-        let allowed = &self.settings.callback_prefixes;
+        if !dialing::allows_callback(view, report) {
+            return Ok(dialing::pending_number(view).map(str::to_owned));
+        }
         let number = self.number(view.callback.as_deref().unwrap_or(&report.from));
-        let Some(number) = number.filter(|number| allowed.iter().any(|prefix| number.starts_with(prefix))) else {
+        let Some(number) = number.filter(|number| self.settings.may_call_back(number)) else {
             return Ok(None);
         };
         // The caller ID was checked when the call began.
@@ -246,7 +281,7 @@ impl AuthenticatedLine {
     }
 
     /// Returns the unverified contact for a caller ID. Anyone can spoof one, so it never leads to the number's owner.
-    async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
+    pub(crate) async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
         let channel = Channel(CHANNEL.to_owned());
         let (customer, is_known) = unverified_contact(&self.state, self.tenant, &channel, number).await?;
         if is_known {
@@ -279,7 +314,8 @@ impl AuthenticatedLine {
         Ok(())
     }
 
-    async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
+    /// Checks that the caller is not blocked, and returns the conversation that the call would start.
+    async fn new_call(&self, report: &CallReport) -> Result<Start, Problem> {
         let number = self.number(&report.from);
         // Checked before the lookup below, which would create a contact for a blocked number.
         let mut sender = Sender {
@@ -308,10 +344,17 @@ impl AuthenticatedLine {
         let known = [(TELEPHONE_LINE, self.name.clone()), (DIALED, report.to.clone())];
         let known = known.into_iter().chain(number.map(|number| (PHONE, number)));
         start.attributes = known.map(|(name, text)| (name.to_owned(), Value::Text(text))).collect();
-        let classification = self
-            .state
-            .classify(&identity, &mut start, &RoutingOverrides::default())
-            .await?;
+        start
+            .attributes
+            .insert(crate::bridges::OWNER.to_owned(), Value::Text(report.bridge.clone()));
+        start.attributes.extend(caller_id::attributes(report, &self.settings));
+        start.attributes.extend(ivr::attributes(report));
+        Ok(start)
+    }
+
+    async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
+        let (identity, mut start) = (self.identity(&report.call), self.new_call(report).await?);
+        let classification = self.route(report, &mut start).await?;
         let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
         let receipt = self.state.backend.command(self.tenant, key, command).await?;
         receipt.conversation.ok_or_else(Problem::internal)
@@ -397,12 +440,17 @@ fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str
             })
         }
         (None, _) if is_away => Some(close(view, Author::System)),
-        (Some(_), LegState::Failed) if report.try_later => Some(Command::Schedule {
+        (Some(_), LegState::Failed) if report.try_later || report.try_soon => Some(Command::Schedule {
             conversation,
             by: Author::System,
             schedule: Schedule {
                 until: ScheduleUntil::At {
-                    at_ms: now_ms() + CALLBACK_RETRY_MS,
+                    at_ms: now_ms()
+                        + if report.try_soon {
+                            CUT_OFF_RETRY_MS
+                        } else {
+                            CALLBACK_RETRY_MS
+                        },
                 },
                 keep_age: true,
             },

@@ -1,7 +1,8 @@
-//! Call control for phone calls, call recordings, and WebRTC calls within a chat.
+//! The nodes' side of phone calls, and WebRTC calls within a chat.
 //!
-//! [`VoiceFeature`] adds two groups of routes to a node. The bridge (`kaiwa bridge`) uses [`routes`] to
-//! report calls and upload recordings. Browsers use [`webrtc`] to get TURN credentials and connect a softphone.
+//! [`VoiceFeature`] adds queueing, IVR, voicemail, recording, outbound dialing, bridge failover and trunk setup to a node.
+//! The bridge (`kaiwa bridge`) uses [`routes`] to report calls and upload recordings. Browsers use [`webrtc`] to get TURN
+//! credentials and connect a softphone.
 //!
 //! This crate does not implement SIP or RTP. Live audio flows through the bridge or between browsers, never through a
 //! node.
@@ -18,11 +19,20 @@
 //! assert!(api.paths.paths.contains_key("/v1/conversations/{conversation}/softphone"));
 //! ```
 
+mod audio_retention;
+mod audio_routes;
+mod bridges;
 pub mod calls;
+mod destinations;
+mod failover;
 mod feature;
+mod outbound;
 pub mod routes;
+mod speech;
 #[cfg(test)]
 mod tests;
+mod transcription;
+mod trunk;
 pub mod webrtc;
 
 pub use self::feature::VoiceFeature;

@@ -7,15 +7,12 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use call_control::{CallPlan, CallReport};
 use engine::http::caller::bearer;
 use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
-use engine::query::{self, ConversationFilter, is_full};
 use engine::{AppState, Reply};
 use policy::resources::{Secret, VoiceLine};
-use protocol::bridge::{CallPlan, CallReport, OpenCalls};
-use protocol::limits::PAGE_MAX;
 use protocol::weak_secret::check_inbound_secret;
-use routing::event::Phase;
 use routing::ids::{ConversationId, TenantId};
 use routing::limits::FILE_MAX_BYTES;
 use runtime::problem::Problem;
@@ -26,7 +23,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::calls::{AuthenticatedLine, DIALED, PHONE, change_marker, string_attribute};
+use crate::calls::{AuthenticatedLine, change_marker};
 
 /// The longest time that a long poll waits for a call to change.
 const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -38,7 +35,7 @@ const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Returns the HTTP routes that the SIP bridge uses to report calls, wait for changes and upload recordings.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(report, open))
+        .routes(routes!(report))
         .routes(routes!(changes))
         .routes(routes!(recording))
 }
@@ -85,51 +82,6 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
 )]
 pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
-}
-
-/// Lists the open calls on a voice line.
-///
-/// `kaiwa bridge` uses this endpoint when it starts.
-///
-/// # Errors
-/// Returns `unauthenticated` if the voice line does not exist or the bearer token is not its secret.
-#[utoipa::path(
-    get, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
-    responses((status = 200, body = OpenCalls)),
-    extensions(("x-permission" = json!("public")))
-)]
-pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
-    let (mut calls, mut after) = (Vec::new(), None);
-    loop {
-        let (filter, limit) = (ConversationFilter::All, PAGE_MAX);
-        let question = query::Conversations { filter, after, limit };
-        let page = line.state.query(line.tenant, question).await?;
-        let open = page
-            .iter()
-            .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));
-        calls.extend(open.map(|view| {
-            CallReport {
-                call: format!("{:032x}", { view.conversation.0 }),
-                conversation: Some(view.conversation),
-                from: string_attribute(view, PHONE)
-                    .unwrap_or_default()
-                    .chars()
-                    .take(16)
-                    .collect(),
-                to: string_attribute(view, DIALED)
-                    .unwrap_or_default()
-                    .chars()
-                    .take(16)
-                    .collect(),
-                ..CallReport::default()
-            }
-        }));
-        if !is_full(&page, limit) {
-            return Ok(axum::Json(OpenCalls { calls }));
-        }
-        after = page.last().map(|view| view.conversation);
-    }
 }
 
 /// The query parameters for waiting until the desired state (plan) of a call changes.
@@ -189,15 +141,14 @@ pub struct RecordingParams {
     pub at_ms: u64,
 }
 
-/// Uploads a segment of a call recording in WAV format.
+/// Uploads a voicemail or a segment of a call recording in WAV format.
 ///
-/// `kaiwa bridge` uses this endpoint. Each segment is stored only once, and is transcribed if the voice line sets
-/// `transcribe_with`.
+/// `kaiwa bridge` uses this endpoint. Each segment is stored only once, and is transcribed later if the voice line
+/// sets `transcribe_with`.
 ///
 /// # Errors
-/// Returns `unknown_conversation` if the conversation is not a call on this line, and `forbidden` if recording is
-/// disabled for the line. Returns `llm_unavailable` with status 502 if transcription fails, in which case you can
-/// upload the segment again.
+/// Returns `unknown_conversation` if the conversation is not a call or voicemail on this line, and `forbidden` if
+/// recording is disabled for the line.
 #[utoipa::path(
     post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), RecordingParams),

@@ -2,23 +2,20 @@
 //! bridge. No live audio passes through a node.
 
 use axum::extract::State;
-use axum::http::{Method, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use call_control::DeskOffer;
 use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply};
 use hmac::{Hmac, Mac};
-use policy::resources::{Resource, Secret, VoiceLine, WebRtc};
+use policy::resources::{Resource, Secret, WebRtc};
 use protocol::access::{Action, Identity, other_end};
-use protocol::bridge::DeskOffer;
 use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId};
 use runtime::clock::now_ms;
-use runtime::egress::EgressError;
-use runtime::http_client::read_limited;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -26,12 +23,11 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::bridges;
 use crate::calls::{phone_of, seats, string_attribute};
 
 /// How long a TURN credential is valid, in seconds.
 const CREDENTIAL_TTL_S: u64 = 4 * 3_600;
-/// The maximum size of a response from the bridge, in bytes.
-const RESPONSE_MAX_BYTES: usize = 32 << 10;
 
 /// Returns the routes that set up calls in the browser.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -163,36 +159,19 @@ pub async fn softphone(
     let (agent, line) = browser_call(&state, &identity, &view).ok_or_else(|| {
         Problem::forbidden("only agents who are in a phone call and have no `phone` attribute can use the softphone")
     })?;
-    let away = |why: String| {
-        let detail = format!("failed to connect the softphone to the bridge of voice line `{line}`: {why}");
-        Problem::new(StatusCode::BAD_GATEWAY, "bridge_unavailable", detail)
-    };
-    let said: Option<VoiceLine> = state.resource(identity.tenant, line).await?;
-    let said = said.ok_or_else(|| away("the voice line was deleted".to_owned()))?;
-    let secret: Secret = state
-        .resource(identity.tenant, &said.secret)
-        .await?
-        .ok_or_else(Problem::internal)?;
-    let url = format!("{}/softphone", said.bridge_url.trim_end_matches('/'));
-    runtime::template_secrets::check_destination(&secret, &url).map_err(away)?;
-    let request = state.egress.request(Method::POST, &url);
-    let request = request
-        .map_err(|error| away(error.to_string()))?
-        .bearer_auth(secret.value);
-    let request = request.json(&DeskOffer {
+    let offer = DeskOffer {
         conversation,
         agent,
         sdp,
-    });
-    let answer = request
-        .send()
-        .await
-        .map_err(|error| away(EgressError::from(error).to_string()))?;
-    if !answer.status().is_success() {
-        return Err(away(answer.status().to_string()));
-    }
-    let answer = read_limited(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
-    let answer = serde_json::from_slice(&answer)
-        .map_err(|_| away("the response is not a WebRTC session description".to_owned()))?;
+    };
+    let answer = bridges::post(
+        &state,
+        identity.tenant,
+        line,
+        bridges::owner(&view),
+        "softphone",
+        &offer,
+    )
+    .await?;
     Ok(axum::Json(answer))
 }

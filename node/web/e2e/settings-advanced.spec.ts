@@ -73,7 +73,7 @@ test("the other kinds can be created from their defaults", async ({ ada, open })
   const kinds = {
     "AI providers": { "Base URL": "http://127.0.0.1:9/v1", Model: "small", "API key": SECRET },
     "AI assistants": {},
-    "Phone lines": { "Media server URL": "http://127.0.0.1:9", "Shared secret": SECRET, "Default country": "JP" },
+    "Phone lines": { "Bridge URL": "http://127.0.0.1:9", "Shared secret": SECRET },
     "Voice and video": {},
     "Event streams": { Servers: "127.0.0.1:9", Topic: "events" },
     Credentials: { Value: SECRET },
@@ -86,6 +86,7 @@ test("the other kinds can be created from their defaults", async ({ ada, open })
     await link(title).click();
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(title);
     await page.getByRole("link", { name: /^New / }).click();
+    if (title === "Phone lines") await page.getByText("Configure the trunk by hand").click();
     for (const [label, value] of Object.entries({ Name: "first", ...values })) await field(label).fill(value);
     if (title === "AI assistants") await checkScreen(page, "settings-assistant", { sizes: [DESKTOP] });
     await save(page);

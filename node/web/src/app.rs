@@ -15,12 +15,13 @@ use crate::policy::{NodeUrls, content_security_policy};
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 15] = [
+const SECTIONS: [&str; 16] = [
     "account",
     "automation",
     "companies",
     "contacts",
     "conversations",
+    "dialer",
     "gallery",
     "inbox",
     "knowledge",

@@ -1,7 +1,8 @@
-//! The routes behind the bot editor: drafts, validation, the test chat and publishing.
+//! The routes behind the bot editor: drafts, validation, test chats and calls, and publishing.
 
 pub(crate) mod drafts;
 mod publish;
+mod test_call;
 mod test_chat;
 mod validation;
 
@@ -15,5 +16,6 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(drafts::save_bot_draft, drafts::delete_bot_draft))
         .routes(routes!(validation::validate_flow))
         .routes(routes!(test_chat::test_flow))
+        .routes(routes!(test_call::test_call_flow))
         .routes(routes!(publish::publish_bot))
 }

@@ -5,6 +5,7 @@
 //! and flow tests can share it.
 
 mod answers;
+pub mod call;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use knowledge::article_url;
 use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use nlu::reply::{has_topic, is_greeting, is_thanks};
 use policy::language::pick;
-use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep};
+use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep, Secret};
 use routing::command::Body;
 use routing::features::FlowState;
 use routing::turn::{BotOutcome, MESSAGES_MAX};
@@ -41,6 +42,8 @@ const LOOKUPS_MAX: usize = 8;
 const ATTEMPTS_MAX: u8 = 3;
 /// The maximum stored length of a customer's unanswered question, in bytes. Longer questions are truncated.
 const QUESTION_MAX_BYTES: usize = 240;
+/// Distinguishes the names of sensitive digits from those of secrets.
+const SENSITIVE_PREFIX: &str = "sensitive:";
 
 /// An error that aborts a flow run, caused either by the cluster or by the flow itself.
 enum FlowStop {
@@ -96,6 +99,8 @@ struct FlowRun<'a> {
     is_greeting: bool,
     progress: FlowState,
     turn: &'a mut BotTurn,
+    /// The phone call, or `None` in a chat.
+    call: Option<call::CallRun<'a>>,
 }
 
 /// Runs one turn of `flow` from the state that the previous turn `saved`, and adds its actions to `turn`. An error is a
@@ -107,28 +112,8 @@ pub(crate) async fn run(
     saved: Option<FlowState>,
     turn: &mut BotTurn,
 ) -> Result<Outcome, Problem> {
-    let waited = saved.is_some();
-    let mut run = FlowRun {
-        state,
-        flow,
-        environment,
-        path: Vec::new(),
-        article: None,
-        deadline: Instant::now() + environment.timeout,
-        lookups: 0,
-        is_first: !waited,
-        is_greeting: is_greeting(&turn.text()),
-        progress: saved.unwrap_or_default(),
-        turn,
-    };
-    let state = match Box::pin(run.steps(waited)).await {
-        Ok(()) => Ok(FlowState {
-            answers: run.answers(),
-            ..run.progress
-        }),
-        Err(FlowStop::Flow(why)) => Err(format!("flow step {} failed: {why}", run.progress.step + 1)),
-        Err(FlowStop::Cluster(problem)) => return Err(problem),
-    };
+    let mut run = FlowRun::new(state, flow, environment, saved, turn);
+    let state = run.resume().await?;
     Ok(Outcome {
         state,
         path: run.path,
@@ -144,7 +129,43 @@ fn written(value: &Value) -> String {
     }
 }
 
-impl FlowRun<'_> {
+impl<'a> FlowRun<'a> {
+    fn new(
+        state: &'a AppState,
+        flow: &'a Flow,
+        environment: Environment,
+        saved: Option<FlowState>,
+        turn: &'a mut BotTurn,
+    ) -> Self {
+        Self {
+            state,
+            flow,
+            environment,
+            path: Vec::new(),
+            article: None,
+            deadline: Instant::now() + environment.timeout,
+            lookups: 0,
+            is_first: saved.is_none(),
+            is_greeting: is_greeting(&turn.text()),
+            progress: saved.unwrap_or_default(),
+            turn,
+            call: None,
+        }
+    }
+
+    /// Runs the turn. Returns the state for the next one, or the reason why the flow failed.
+    async fn resume(&mut self) -> Result<Result<FlowState, String>, Problem> {
+        let result = Box::pin(self.steps(!self.is_first)).await;
+        match result {
+            Ok(()) => Ok(Ok(FlowState {
+                answers: self.answers(),
+                ..self.progress.clone()
+            })),
+            Err(FlowStop::Flow(why)) => Ok(Err(format!("flow step {} failed: {why}", self.progress.step + 1))),
+            Err(FlowStop::Cluster(problem)) => Err(problem),
+        }
+    }
+
     /// Computes a SHA-256 digest of the customer's saved answers. It is stored in [`FlowState::answers`] to detect
     /// tampering between turns.
     fn answers(&self) -> String {
@@ -181,6 +202,7 @@ impl FlowRun<'_> {
                 return Ok(());
             };
             let next = match std::mem::take(&mut waited) {
+                true if self.call.is_some() => Box::pin(self.continue_call(step)).await?,
                 true if step.article.is_some() => self.answer_from_articles(step).await?,
                 true => self.handle_answer(step).await?,
                 false => self.enter(step).await?,
@@ -223,7 +245,7 @@ impl FlowRun<'_> {
     }
 
     /// Returns the current values of the variables that flow expressions can use, in the order of [`Flow::VARIABLES`].
-    fn values(&self) -> [Value; 7] {
+    fn values(&self) -> [Value; 8] {
         let [attributes, trusted] = self.turn.known();
         let Environment { open, staffed, .. } = self.environment;
         [
@@ -234,6 +256,7 @@ impl FlowRun<'_> {
             json!(self.is_greeting),
             json!(open),
             json!(staffed),
+            self.call.as_ref().map_or(Value::Null, call::CallRun::variable),
         ]
     }
 
@@ -295,22 +318,22 @@ impl FlowRun<'_> {
                 return Ok(next);
             }
         }
-        self.say(&step.say, step)?;
+        if self.call.is_some() || step.requires_call() {
+            self.speak(&step.say, &step.play, step.uninterruptible)?;
+            if step.branch.is_empty() && step.handoff.is_none() && step.end.is_none() {
+                return Box::pin(self.act_in_call(step)).await;
+            }
+        } else {
+            self.say(&step.say, step)?;
+        }
         if step.article.is_some() {
             return self.answer_from_articles(step).await;
         }
         if let Some(branch) = step.branch.iter().find(|branch| self.holds(&branch.when)) {
             return Ok(self.to(Some(&branch.next)));
         }
-        if let Some(call) = &step.http_request {
-            self.lookups += 1;
-            if self.lookups > LOOKUPS_MAX {
-                return Err(format!("the flow exceeded {LOOKUPS_MAX} HTTP requests without asking a question").into());
-            }
-            return match self.look_up(call).await {
-                Err(FlowStop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
-                done => done.map(|()| next),
-            };
+        if let Some(request) = &step.http_request {
+            return self.request(step, request).await;
         }
         if let Some(to) = &step.handoff {
             self.hand_off();
@@ -334,6 +357,18 @@ impl FlowRun<'_> {
             return Ok(next);
         }
         Ok(None)
+    }
+
+    /// Sends a step's HTTP request and returns the index of the next step.
+    async fn request(&mut self, step: &FlowStep, request: &FlowHttpRequest) -> Result<Option<usize>, FlowStop> {
+        self.lookups += 1;
+        if self.lookups > LOOKUPS_MAX {
+            return Err(format!("the flow exceeded {LOOKUPS_MAX} HTTP requests without asking a question").into());
+        }
+        match self.look_up(request).await {
+            Err(FlowStop::Flow(_)) if request.on_failure.is_some() => Ok(self.to(request.on_failure.as_ref())),
+            done => done.map(|()| self.to(step.next.as_ref())),
+        }
     }
 
     /// Returns the first valid answer to `ask` in `candidates`.
@@ -465,19 +500,41 @@ impl FlowRun<'_> {
     async fn look_up(&mut self, call: &FlowHttpRequest) -> Result<(), FlowStop> {
         let named = &self.flow.secrets;
         let found = load_secrets(self.state, self.turn.tenant, named.values().map(String::as_str)).await?;
-        let secrets = TemplateSecrets::new(named, |name| found.get(name).cloned());
+        // Sensitive digits are treated as secrets, so expressions and their errors contain only placeholders.
+        let digits = self
+            .call
+            .as_ref()
+            .map(|call| call.result.state.sensitive.clone())
+            .unwrap_or_default();
+        let alias = |name: &String| format!("{SENSITIVE_PREFIX}{name}");
+        let mut aliases = named.clone();
+        aliases.extend(digits.keys().map(|name| (alias(name), alias(name))));
+        let secrets = TemplateSecrets::new(&aliases, |name| match name.strip_prefix(SENSITIVE_PREFIX) {
+            Some(name) => digits.get(name).map(|value| Secret {
+                value: value.clone(),
+                hosts: Vec::new(),
+            }),
+            None => found.get(name).cloned(),
+        });
+        let sensitive: Value = digits
+            .keys()
+            .map(|name| (name.clone(), secrets.placeholders()[alias(name)].clone()))
+            .collect();
         let values = self.values();
         let over: Vec<_> = Flow::VARIABLES
             .into_iter()
             .zip(&values)
-            .chain([("secrets", secrets.placeholders())])
+            .chain([("secrets", secrets.placeholders()), ("sensitive", &sensitive)])
             .collect();
         let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
         let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
         let answer = timeout_at(self.deadline, request.call(&self.state.egress, &secrets, &over)).await;
-        let answer = answer
+        let mut answer = answer
             .map_err(|_| "the HTTP request timed out".to_owned())?
             .map_err(|error| error.to_string())?;
+        digits
+            .values()
+            .for_each(|digits| call::redact(&mut answer.said, digits));
         match answer.status {
             200..300 => Ok(self.set(&call.set, &answer.said)?),
             status => Err(format!("the HTTP request returned status {status}").into()),

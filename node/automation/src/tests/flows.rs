@@ -5,7 +5,7 @@ use testing::{OWN_TENANT, QUEUE, TestNode, TestResponse};
 
 const HANDOFF: &str = "I'll pass you to a colleague.";
 
-async fn admin(rig: &TestNode, method: &str, path: &str, body: Option<Value>) -> TestResponse {
+pub(super) async fn admin(rig: &TestNode, method: &str, path: &str, body: Option<Value>) -> TestResponse {
     rig.admin(method, &format!("/v1/admin/tenants/{OWN_TENANT}/{path}"), body)
         .await
 }

@@ -4,6 +4,7 @@ use engine::AppState;
 use engine::query::{self, FileState};
 use engine::service::request_key::RequestKey;
 use protocol::access::Identity;
+use protocol::audio_notes::transcript_of;
 use protocol::frames::Text;
 use protocol::messaging::{ChatAction, ChatDetails};
 use routing::chat::ChannelEvent;
@@ -75,7 +76,8 @@ fn without(event: &ChannelEvent, target: &Entry, removal: Removal<'_>) -> Option
     (details != before).then_some(details)
 }
 
-/// Redacts the `channel_event` entries that repeat content of `target`. The caller replaces `target` afterward.
+/// Redacts the `channel_event` entries and the audio transcript that repeat content of `target`. The caller replaces
+/// `target` afterward.
 ///
 /// # Errors
 /// Returns `legal_hold` if the conversation is under a legal hold. After other errors, it is safe to call again.
@@ -88,6 +90,9 @@ pub async fn redact_copies(
     let (tenant, conversation) = (identity.tenant, target.conversation);
     let cleaned = |entry: &Entry| match &entry.kind {
         EntryKind::ChannelEvent(event) => without(event, target, removal).map(|details| replacement(event, details)),
+        EntryKind::Note { by, .. } if transcript_of(&entry.kind) == Some(target.seq) => {
+            Some(RedactedKind::Note(by.clone()))
+        }
         _ => None,
     };
     for listed in entries_after(state, tenant, conversation, 0).await? {
@@ -172,6 +177,7 @@ async fn delete(state: &AppState, identity: &Identity, conversation: Conversatio
                 if let Some(FileState::Whole(head)) = state.query(tenant, query::File(*file)).await? {
                     files::routes::delete_file(state, identity, &head).await?;
                 }
+                redact_copies(state, identity, &entry, Removal::Whole).await?;
                 let kind = match private {
                     true => RedactedKind::Note(identity.principal()),
                     false => RedactedKind::Message(author.clone()),

@@ -311,7 +311,11 @@ impl InvitationSender {
         let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
         let is_a_reply = view.attributes.contains_key(SURVEY_INVITATION);
         let is_discarded = view.spam || view.merged_into.is_some();
-        if !is_over || is_a_reply || is_discarded || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {
+        // An outbound call has an assignee even if the customer never picked up.
+        let dial_status = view.attributes.get(routing::channels::DIAL_STATUS);
+        let was_served = view.answered_at_ms.is_some()
+            && dial_status.is_none_or(|it| matches!(it, routing::command::Value::Text(status) if status == "answered"));
+        if !is_over || is_a_reply || is_discarded || !was_served || !self.survey.is_for(view.queue) {
             return Ok(None);
         }
         let verdicts = feedback::of(state, tenant, conversation).await?;

@@ -139,11 +139,12 @@ fn is_unread(view: &ConversationView, tail: &[Entry], agent: AgentId) -> bool {
 fn source(entry: &Entry) -> Option<PreviewSource> {
     match &entry.kind {
         EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => None,
-        // A note by an automation rule would hide the customer's question.
+        kind if protocol::audio_notes::transcript_of(kind).is_some() => Some(PreviewSource::Customer),
+        // An automatic note would hide the customer's question.
         EntryKind::Note {
             by: routing::command::Principal::Admin(name),
             ..
-        } if name == routing::automation::ACTOR => None,
+        } if name == routing::automation::ACTOR || name == protocol::audio_notes::ACTOR => None,
         EntryKind::Note { .. } | EntryKind::File { private: true, .. } => Some(PreviewSource::Note),
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => match author {
             Author::System => None,

@@ -16,7 +16,7 @@ pub async fn callback_lines(core: &dyn CommandExecutor, tenant: TenantId) -> Res
     let bodies = resources.iter().filter_map(|resource| resource.body.as_deref());
     let lines: Result<Vec<VoiceLine>, _> = bodies.map(serde_json::from_str::<VoiceLine>).collect();
     let mut lines = lines.map_err(|_| Problem::internal())?;
-    lines.retain(|line| !line.callback_prefixes.is_empty());
+    lines.retain(|line| line.callbacks && !line.allowed_destinations.is_empty());
     Ok(lines)
 }
 
@@ -24,7 +24,7 @@ pub async fn callback_lines(core: &dyn CommandExecutor, tenant: TenantId) -> Res
 /// line's country.
 pub(super) fn callable_number(lines: &[VoiceLine], typed: &str) -> Result<String, Problem> {
     if lines.is_empty() {
-        let detail = "callbacks require a `voice_line` resource with `callback_prefixes`";
+        let detail = "callbacks require a `voice_line` resource with `allowed_destinations`";
         return Err(Problem::unprocessable("callback_unavailable", detail));
     }
     let mut is_number = false;
@@ -34,11 +34,7 @@ pub(super) fn callable_number(lines: &[VoiceLine], typed: &str) -> Result<String
         let Some(number) = number.filter(|number| phone::has_possible_length(number)) else {
             continue;
         };
-        if line
-            .callback_prefixes
-            .iter()
-            .any(|prefix| number.starts_with(prefix.as_str()))
-        {
+        if line.may_call_back(&number) {
             return Ok(number);
         }
         is_number = true;

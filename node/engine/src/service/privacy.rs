@@ -1,7 +1,9 @@
 //! Finds the data that an erasure, a legal hold or an export must cover.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use async_trait::async_trait;
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
 use routing::holds::HoldTarget;
@@ -114,6 +116,31 @@ pub async fn must_not_be_held(state: &AppState, tenant: TenantId, targets: &[Hol
         if state.query(tenant, query::IsHeld(targets.to_vec())).await? {
             return Err(EngineError::Rejected(Rejection::LegalHold).into());
         }
+    }
+    Ok(())
+}
+
+/// A feature's records about contacts that belong to no conversation. A feature adds its implementation to the
+/// `Vec<Arc<dyn ContactRecords>>` in the node's extensions.
+#[async_trait]
+pub trait ContactRecords: Send + Sync {
+    /// Erases the records about a contact.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable. The call can be repeated.
+    async fn erase(&self, state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem>;
+}
+
+/// Erases a contact's [`ContactRecords`] in all features.
+///
+/// # Errors
+/// Fails if the cluster is unavailable. The call can be repeated.
+pub async fn erase_contact_records(state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem> {
+    let Some(features) = state.extensions.get::<Vec<Arc<dyn ContactRecords>>>() else {
+        return Ok(());
+    };
+    for records in features {
+        records.erase(state, tenant, contact).await?;
     }
     Ok(())
 }

@@ -140,8 +140,17 @@ async fn check_assignees(state: &AppState, tenant: TenantId, changes: &[Resource
 }
 
 /// Checks that each bot with `queues` can get an agent of its name, and that no other bot answers its conversations.
+/// A bot cannot follow an IVR flow.
 async fn check_bots(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
     for (name, bot) in changed::<Bot>(changes) {
+        if let Some(wanted) = bot.as_ref().and_then(|bot| bot.flow.as_ref()) {
+            let flows = resulting::<Flow>(state, tenant, changes).await?;
+            if flows.iter().any(|(name, flow)| name == wanted && flow.voice) {
+                let detail = format!("`{wanted}` is an IVR flow, which a chat bot cannot follow");
+                let problem = Problem::unprocessable("invalid_value", detail);
+                return Err(locate(problem, changes, Bot::KIND, &name, "/flow"));
+            }
+        }
         let Some(bot) = bot.filter(|bot| !bot.queues.is_empty()) else {
             continue;
         };
@@ -165,7 +174,7 @@ async fn check_bots(state: &AppState, tenant: TenantId, changes: &[ResourceChang
     Ok(())
 }
 
-/// Checks that campaigns and enabled rules use a message template exactly if their channel account needs one.
+/// Checks that campaigns, flows and enabled rules use a message template exactly if their channel account needs one.
 async fn check_templates(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
     // Each use is the resource's kind and name, a pointer into it, the account, and whether it has a template.
     let mut uses = Vec::new();
@@ -183,6 +192,14 @@ async fn check_templates(state: &AppState, tenant: TenantId, changes: &[Resource
             if let AutomationAction::StartConversation { account, template, .. } = action {
                 let at = format!("/actions/{index}");
                 uses.push((AutomationRule::KIND, name.clone(), at, account, template.is_some()));
+            }
+        }
+    }
+    for (name, flow) in changed::<Flow>(changes) {
+        for (index, step) in flow.into_iter().flat_map(|flow| flow.steps).enumerate() {
+            if let Some(message) = step.send_message {
+                let at = format!("/steps/{index}/send_message");
+                uses.push((Flow::KIND, name.clone(), at, message.account, false));
             }
         }
     }

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use futures::future::try_join_all;
 use protocol::access::{Identity, IdentityKind, Permission, QueueScope};
 use protocol::limits::PAGE_MAX;
+use routing::channels::TELEPHONE_LINE;
 use routing::event::ConversationView;
-use routing::ids::{ConversationId, CustomerId, TenantId};
+use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
+use routing::verification::VerificationSource;
 use runtime::problem::Problem;
 
 use crate::executor::CommandExecutor;
@@ -59,10 +61,29 @@ pub fn history_queues(identity: &Identity) -> QueueScope {
 
 /// Returns the conversations that the caller may search and read, or `None` if they may read everything.
 ///
+/// An agent in a phone call may also read the history of the contacts that have its caller ID as a verified address.
+///
 /// # Errors
 /// Returns an error if a query fails.
 pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
-    scope_of(core, identity, history_queues(identity)).await
+    let Some((mut scope, caller_ids)) = scope_of(core, identity, history_queues(identity)).await? else {
+        return Ok(None);
+    };
+    // A caller ID can be spoofed. A person can confirm who is calling before disclosing anything, but a bot cannot.
+    if matches!(&identity.who, IdentityKind::Agent { settings, .. } if settings.is_bot()) {
+        return Ok(Some(scope));
+    }
+    for number in caller_ids {
+        for channel in ["voice", "sms"] {
+            let (channel, address) = (Channel(channel.to_owned()), number.clone());
+            let question = query::ContactsByAddress { channel, address };
+            for owner in core.query(identity.tenant, question).await? {
+                scope.customers.insert(owner.customer);
+                scope.customers.extend(owner.others);
+            }
+        }
+    }
+    Ok(Some(scope))
 }
 
 /// Returns the scope that selects the contacts that the caller may see, or `None` if they may see all.
@@ -70,14 +91,16 @@ pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Re
 /// # Errors
 /// Returns an error if a query fails.
 pub async fn contact_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
-    scope_of(core, identity, served_queues(identity)).await
+    let found = scope_of(core, identity, served_queues(identity)).await?;
+    Ok(found.map(|(scope, _)| scope))
 }
 
+/// Returns the scope of an agent's current work, and the caller IDs of their phone calls.
 async fn scope_of(
     core: &dyn CommandExecutor,
     identity: &Identity,
     queues: QueueScope,
-) -> Result<Option<SearchScope>, Problem> {
+) -> Result<Option<(SearchScope, Vec<String>)>, Problem> {
     let Some(mut scope) = scope_without_history(identity, queues) else {
         return Ok(None);
     };
@@ -86,7 +109,11 @@ async fn scope_of(
         Some(agent) => core.query(tenant, query::AgentEvents { agent, after }).await?.desk,
         None => Vec::new(),
     };
+    let (mut callers, mut caller_ids) = (Vec::new(), Vec::new());
     for view in desk.into_iter().filter(|view| identity.may_see(view)) {
+        if view.attributes.contains_key(TELEPHONE_LINE) {
+            callers.push(view.customer.clone());
+        }
         scope.conversations.insert(view.conversation);
         scope.customers.insert(view.customer);
     }
@@ -97,10 +124,15 @@ async fn scope_of(
         .map(|id| core.query(tenant, query::Contact(id.clone())))
         .collect();
     for contact in try_join_all(contacts).await?.into_iter().flatten() {
+        for ((_, address), source) in contact.addresses {
+            if matches!(source, VerificationSource::CallerId) && callers.contains(&contact.customer) {
+                caller_ids.push(address);
+            }
+        }
         scope.customers.insert(contact.customer);
         scope.customers.extend(contact.others);
     }
-    Ok(Some(scope))
+    Ok(Some((scope, caller_ids)))
 }
 
 /// Like [`search_scope`], for a search that excludes closed conversations. It needs no query.

@@ -55,7 +55,8 @@ impl Bot {
     /// Returns whether the bot answers a new conversation in `queue` on `channel` before human agents do.
     pub fn answers(&self, queue: QueueId, channel: &Channel) -> bool {
         let has_channel = self.channels.is_empty() || self.channels.contains(&channel.0);
-        self.enabled && has_channel && !channel.is_spoken() && self.queues.contains(&queue)
+        let is_written = !channel.is_spoken() && channel.0 != Channel::VOICEMAIL;
+        self.enabled && has_channel && is_written && self.queues.contains(&queue)
     }
 
     /// Returns whether both bots would answer some of the same conversations.

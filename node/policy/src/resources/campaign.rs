@@ -1,7 +1,5 @@
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
-use jiff::civil::Time;
 use protocol::messaging::FilledTemplate;
 use routing::ids::QueueId;
 use routing::resources::Needed;
@@ -10,7 +8,7 @@ use text::template::{self, Template, TemplateError};
 use utoipa::ToSchema;
 
 use super::{ChannelAccount, CustomerField, Resource, id_of};
-use crate::time_zones::current;
+use crate::time_zones::wait_for_window_ms;
 
 /// An outbound campaign, such as reminders, offers or follow-up questions. Recipients are submitted separately, with
 /// `POST …/campaigns/NAME/messages` or `kaiwa campaign`.
@@ -176,25 +174,7 @@ impl Campaign {
     /// # Errors
     /// Returns a message if the time zone is unknown, the sending hours are malformed, or `now_ms` is out of range.
     pub fn waits_ms(&self, zone: &str, now_ms: u64) -> Result<u64, String> {
-        let unknown = || format!("unknown time zone `{zone}`; use an IANA name such as Asia/Tokyo");
-        let zone = current().get(zone).ok_or_else(unknown)?;
-        let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX));
-        let now = now.map_err(|error| error.to_string())?.to_zoned(zone.clone());
-        let time = |text: &str| Time::strptime("%H:%M", text).map_err(|error| error.to_string());
-        let (from, until) = (time(&self.start_time)?, time(&self.end_time)?);
-        if (from..until).contains(&now.time()) {
-            return Ok(0);
-        }
-        let day = match now.time() < from {
-            true => now.date(),
-            false => now.date().tomorrow().map_err(|error| error.to_string())?,
-        };
-        let next = day
-            .to_datetime(from)
-            .to_zoned(zone)
-            .map_err(|error| error.to_string())?;
-        let next_ms = u64::try_from(next.timestamp().as_millisecond()).unwrap_or_default();
-        Ok(next_ms.saturating_sub(now_ms).max(1))
+        wait_for_window_ms(&self.start_time, &self.end_time, &[], zone, now_ms)
     }
 }
 

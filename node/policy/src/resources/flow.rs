@@ -1,4 +1,5 @@
 mod validation;
+mod voice;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,17 +10,22 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::validation::FlowProblem;
+pub use self::voice::{FlowCallback, FlowCheckQueue, FlowInput, FlowSendMessage, FlowVoicemail, Ivr};
 use super::redaction_rule::compiled;
-use super::{RequestEncoding, Resource, Secret, id_of};
+use super::{ChannelAccount, RequestEncoding, Resource, Secret, id_of};
 
-/// A bot's scripted dialog, as a sequence of steps.
+/// The scripted dialog of a bot or an IVR, as a sequence of steps.
 ///
 /// Messages are templates keyed by language code, in which `{{ order }}` inserts the attribute `order`. Expressions use
 /// CEL, with the variables `attributes`, `trusted`, `channel`, `text` (the customer's latest message), `greets`
-/// (whether that message is only a greeting), and `open` and `staffed` (the status of the bot's handoff queue).
+/// (whether that message is only a greeting), and `open` and `staffed` (the status of the bot's handoff queue). In a
+/// phone call, `call` has the fields `position`, `wait_minutes` and `can_call_back`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Flow {
+    /// Whether this is an IVR flow. It can use the steps for phone calls, and no chat bot can follow it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub voice: bool,
     /// The steps, starting with the first. After the last step, the conversation is handed off to human agents.
     #[schema(min_items = 1, max_items = 200)]
     pub steps: Vec<FlowStep>,
@@ -48,6 +54,15 @@ pub struct FlowStep {
     /// The message or question to send, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub say: BTreeMap<String, String>,
+    /// The name of the recording that callers hear instead of `say`, by language code.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub play: BTreeMap<String, String>,
+    /// Whether callers hear the whole prompt even if they press a key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uninterruptible: bool,
+    /// How a caller answers `ask` or `choose`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<FlowInput>,
     /// Waits for a free-form answer and validates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask: Option<FlowAsk>,
@@ -70,6 +85,18 @@ pub struct FlowStep {
     /// Closes the conversation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<FlowEnd>,
+    /// Checks a queue's business hours and wait. Only for phone calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_queue: Option<FlowCheckQueue>,
+    /// Ends the call and queues a callback. Only for phone calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub callback: Option<FlowCallback>,
+    /// Takes a voicemail. Only for phone calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voicemail: Option<FlowVoicemail>,
+    /// Sends the caller a text message. Only for phone calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub send_message: Option<FlowSendMessage>,
     /// The name of the next step. Defaults to the following step in the list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
@@ -168,6 +195,9 @@ pub struct FlowOption {
     /// The text shown to the customer, by language code. Defaults to `value`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub label: BTreeMap<String, String>,
+    /// The key that selects this option in a phone call: a digit, `*` or `#`. Defaults to the option's number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
     /// Other wordings that select this option, in any language.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 50)]
@@ -191,7 +221,7 @@ pub struct FlowArticle {
 }
 
 /// An HTTP request from a flow to an external system. Its URL, headers and body are CEL expressions that can also use
-/// `secrets`. The request may be sent more than once.
+/// `secrets` and `sensitive`. The request may be sent more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowHttpRequest {
@@ -244,7 +274,16 @@ pub struct FlowEnd {
 
 impl Flow {
     /// The variables available to every CEL expression in a flow.
-    pub const VARIABLES: [&str; 7] = ["attributes", "trusted", "channel", "text", "greets", "open", "staffed"];
+    pub const VARIABLES: [&str; 8] = [
+        "attributes",
+        "trusted",
+        "channel",
+        "text",
+        "greets",
+        "open",
+        "staffed",
+        "call",
+    ];
 
     /// Returns the index of the step with the given name, if there is one.
     pub fn step(&self, name: &str) -> Option<usize> {
@@ -271,12 +310,14 @@ impl Resource for Flow {
     const KIND: &'static str = "flow";
 
     fn needs(&self) -> Vec<Needed> {
-        let queues = self.steps.iter().filter_map(|step| step.handoff.as_ref()?.queue);
+        let queues = self.steps.iter().filter_map(|step| Some(step.queue()?.1));
+        let messages = self.steps.iter().filter_map(|step| step.send_message.as_ref());
+        let accounts = messages.map(|message| Needed::Resource(id_of::<ChannelAccount>(&message.account)));
         let secrets = self
             .secrets
             .values()
             .map(|name| Needed::Resource(id_of::<Secret>(name)));
-        let all: BTreeSet<Needed> = queues.map(Needed::Queue).chain(secrets).collect();
+        let all: BTreeSet<Needed> = queues.map(Needed::Queue).chain(secrets).chain(accounts).collect();
         all.into_iter().collect()
     }
 

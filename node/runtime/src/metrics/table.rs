@@ -156,6 +156,15 @@ pub const METRICS: &[Metric] = &[
         "Requests to LLM providers, by outcome: answered, failed (includes timeouts), over_budget (not sent).",
     ),
     counter(
+        "kaiwa_speech_requests_total",
+        "Requests to speech providers, by operation (synthesize, transcribe) and outcome (ok, failed).",
+    ),
+    histogram(
+        "kaiwa_speech_request_seconds",
+        Some(&[0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0]),
+        "Duration of requests to speech providers, by operation.",
+    ),
+    counter(
         "kaiwa_ai_agent_tokens_total",
         "Input and output tokens that AI agents used, estimated if the provider reports none.",
     ),
@@ -379,6 +388,26 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_article_search_duration_seconds",
         Some(DURATION_BUCKETS_S),
         "Duration of a search for articles, including the embedding of the question.",
+    ),
+    expiring_gauge(
+        "kaiwa_voice_bridges",
+        "Bridges of a voice line, by state: ready, impaired, draining, down.",
+    ),
+    expiring_gauge(
+        "kaiwa_voice_line_problem",
+        "1 if a voice line has the problem, otherwise 0. The problems are those in the line's health report.",
+    ),
+    expiring_gauge(
+        "kaiwa_voice_calls",
+        "Calls of a voice line, by kind: inbound, callback (includes outbound calls), unowned (no bridge), capacity (the limit for inbound).",
+    ),
+    counter(
+        "kaiwa_voice_bridge_events_total",
+        "Events on a voice line's bridges, by event: calls, busy, calls_without_key_events, calls_recovered, recordings_lost, late_frames.",
+    ),
+    counter(
+        "kaiwa_voice_events_total",
+        "Events in this node's handling of calls, by event, such as ivr_failed, outbound_blocked and voicemail_left.",
     ),
     counter(
         "kaiwa_workforce_jobs_total",
@@ -861,6 +890,8 @@ pub const METRICS: &[Metric] = &[
 /// event.
 pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
+    ("kaiwa_voice_events_total", &[("event", "ivr_failed")]),
+    ("kaiwa_voice_events_total", &[("event", "outbound_blocked")]),
     (
         "kaiwa_workforce_jobs_total",
         &[("kind", "forecast"), ("outcome", "failed")],
@@ -892,12 +923,21 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
     ("kaiwa_effects_skipped_total", &[("kind", "report_schedule")]),
     ("kaiwa_effects_skipped_total", &[("kind", "survey")]),
+    ("kaiwa_effects_skipped_total", &[("kind", "transcription")]),
     ("kaiwa_rule_failures_total", &[]),
     ("kaiwa_bot_turns_total", &[("outcome", "answered")]),
     ("kaiwa_bot_turns_total", &[("outcome", "failed")]),
     ("kaiwa_llm_requests_total", &[("outcome", "answered")]),
     ("kaiwa_llm_requests_total", &[("outcome", "failed")]),
     ("kaiwa_llm_requests_total", &[("outcome", "over_budget")]),
+    (
+        "kaiwa_speech_requests_total",
+        &[("operation", "synthesize"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_speech_requests_total",
+        &[("operation", "transcribe"), ("outcome", "failed")],
+    ),
     ("kaiwa_ai_agent_tokens_total", &[]),
     ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "succeeded")]),
     ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "failed")]),

@@ -81,6 +81,7 @@ fn report_everything() {
     request_failed(&EngineError::NoLeader);
     bot_turn("answered");
     model_call("answered");
+    speech_request("transcribe", "ok", std::time::Duration::from_secs(1));
     ai_tokens(1);
     ai_tool_call("succeeded");
     egress_refused();
@@ -113,6 +114,15 @@ fn report_everything() {
     retrieval::embedded("ok", 1);
     retrieval::backlog(1);
     retrieval::searched("hybrid", "confident", ms);
+    voice::event("voicemail_left");
+    let line = voice::LineMetrics {
+        tenant: "acme",
+        line: "main",
+    };
+    line.bridges("ready", 1);
+    line.problem("no_bridge", false);
+    line.calls("inbound", 1);
+    line.bridge_events("busy", 1);
     workforce::backlog(1, ms);
     workforce::job_ended("forecast", "succeeded", ms);
     automation::runs("acme", 1, 0);
@@ -393,6 +403,7 @@ fn alerts_and_dashboards_use_existing_buckets() {
         "grafana/kaiwa-history.json",
         "grafana/kaiwa-overview.json",
         "grafana/kaiwa-security.json",
+        "grafana/kaiwa-voice.json",
     ] {
         let text = std::fs::read_to_string(root.join(file)).unwrap().replace('\\', "");
         for (at, _) in text.match_indices("_bucket{") {

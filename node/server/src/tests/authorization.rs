@@ -15,6 +15,8 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "notes" => json!({"body": {"text": "x"}}),
         "integration/notes" => json!({"integration": "shop", "text": "x"}),
         "ai-decisions" => json!({"action": "act_1", "approve": true}),
+        "recording" => json!({"paused": true}),
+        "external-party" => json!({"number": "+81312345678"}),
         "softphone" => json!({"sdp": "v=0"}),
         "read" => json!({"seq": 1}),
         "attributes" => json!({"attributes": {"plan": "gold"}}),

@@ -1,133 +1,159 @@
-//! Stores and transcribes call recordings. The bridge resends a recording until both steps are committed, so both are
-//! idempotent.
+//! Tracks whether a call is being recorded, and stores the audio of calls and voicemails.
 
-use std::time::Duration;
-
-use axum::http::{Method, StatusCode, header};
 use bytes::Bytes;
-use engine::query::{self, is_full};
-use policy::resources::{LlmProvider, Secret};
-use protocol::frames::Text;
-use routing::command::{Author, Command};
-use routing::event::EntryKind;
-use routing::ids::ConversationId;
-use routing::limits::BODY_MAX_BYTES;
-use runtime::egress::{Egress, EgressError};
-use runtime::http_client::read_limited;
+use call_control::{CallReport, RecordingPlan, RecordingState};
+use engine::query;
+use engine::service::records::Batch;
+use files::inbound::InboundFile;
+use policy::resources::RecordingConsent;
+use protocol::access::IdentityKind;
+use protocol::audio_notes;
+use routing::command::{Command, Value};
+use routing::event::{ConversationView, EntryKind};
+use routing::files::FileRole;
+use routing::ids::{ConversationId, FileId, Seq};
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
-use serde::Deserialize;
+use xxhash_rust::xxh3::xxh3_128;
 
-use super::AuthenticatedLine;
+use super::voicemail::VOICEMAIL_LINE;
+use super::{AuthenticatedLine, string_attribute};
+use crate::audio_retention;
+use crate::transcription::Job;
 
-/// The maximum size of a transcription response, in bytes.
-const RESPONSE_MAX_BYTES: usize = 1 << 20;
+/// The attribute with the [`RecordingState`] that the bridge last reported.
+pub(crate) const STATE: &str = "token.recording";
+/// The attribute that exists while staff want the recording paused.
+pub(crate) const PAUSE_REQUESTED: &str = "token.recording_pause_requested";
+
+pub(super) fn is_pause_requested(view: &ConversationView) -> bool {
+    view.attributes.contains_key(PAUSE_REQUESTED)
+}
 
 impl AuthenticatedLine {
-    /// Stores the segment of a call recording that started at `at_ms`. Also transcribes it if transcription is enabled
-    /// for the voice line.
+    pub(super) fn recording_plan(&self, view: &ConversationView) -> Option<RecordingPlan> {
+        self.settings.record.then(|| RecordingPlan {
+            opt_in: self.settings.recording_consent == RecordingConsent::OptIn,
+            opt_out: self.settings.recording_consent == RecordingConsent::OptOut,
+            paused: is_pause_requested(view),
+        })
+    }
+
+    /// Stores a change of the recording's state, with a note as evidence of consent or of a gap in the audio.
+    pub(super) async fn note_recording(&self, view: &ConversationView, report: &CallReport) -> Result<(), Problem> {
+        let (conversation, before) = (view.conversation, string_attribute(view, STATE));
+        let now = match report.recording {
+            Some(RecordingState::On) => "on",
+            Some(RecordingState::Paused) => "paused",
+            Some(RecordingState::Off) => "off",
+            None => return Ok(()),
+        };
+        let event = match (before, now, self.settings.recording_consent) {
+            _ if before == Some(now) => return Ok(()),
+            (_, "paused", _) => Some(("recording_paused", "The recording was paused.")),
+            (Some("paused"), "on", _) => Some(("recording_resumed", "The recording was resumed.")),
+            (_, "on", RecordingConsent::OptIn) => Some(("recording_accepted", "The customer agreed to be recorded.")),
+            (_, "off", RecordingConsent::OptOut) => {
+                Some(("recording_refused", "The customer did not agree to be recorded."))
+            }
+            _ => None,
+        };
+        if let Some((name, text)) = event {
+            self.try_to(None, audio_notes::event(conversation, name, text)).await?;
+        }
+        let attributes = [(STATE.to_owned(), Some(Value::Text(now.to_owned())))].into();
+        self.try_to(
+            None,
+            Command::SetAttributes {
+                conversation,
+                attributes,
+            },
+        )
+        .await
+    }
+
+    /// Stores a voicemail, or the segment of a call recording that started at `at_ms`, and schedules its transcription
+    /// and deletion. The bridge resends the audio until all steps are committed, so each is idempotent.
     pub(crate) async fn store_recording(
         &self,
         conversation: ConversationId,
         at_ms: u64,
         wav: Bytes,
     ) -> Result<(), Problem> {
-        self.call(conversation).await?;
-        if !self.settings.record {
+        let (state, tenant, settings) = (&self.state, self.tenant, &self.settings);
+        let view = state.view(tenant, conversation).await?;
+        let is_voicemail = string_attribute(&view, VOICEMAIL_LINE) == Some(&self.name);
+        let mut identity = self.identity(&conversation.to_string());
+        let (name, retention_days) = if is_voicemail {
+            identity.who = IdentityKind::Customer(view.customer);
+            let days = settings
+                .voicemail
+                .as_ref()
+                .and_then(|voicemail| voicemail.retention_days);
+            ("voicemail.wav".to_owned(), days)
+        } else if !self.has(&view) {
+            return Err(Problem::no_such_conversation());
+        } else if settings.record {
+            (format!("call-{at_ms}.wav"), settings.recording_retention_days)
+        } else {
             return Err(Problem::forbidden(
                 "recording is disabled for this voice line; set `record = true` in its resource",
             ));
-        }
-        let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
-        if !self.has_file(conversation, &name).await? {
-            files::routes::store_attachment(&self.state, &identity, conversation, &name, wav.clone()).await?;
-        }
-        let Some(named) = &self.settings.transcribe_with else {
-            return Ok(());
         };
-        let model: LlmProvider = self
-            .state
-            .resource(self.tenant, named)
-            .await?
-            .ok_or_else(Problem::internal)?;
-        let key = match &model.key {
-            Some(key) => self.state.resource(self.tenant, key).await?,
-            None => None,
-        };
-        let text = transcribe(&self.state.egress, &model, key, &wav)
-            .await
-            .map_err(|error| {
-                let detail = format!(
-                    "the recording was stored, but the LLM provider `{named}` failed to transcribe it: {error:#}"
-                );
-                Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
-            })?;
-        let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
-        if text.is_empty() {
-            return Ok(());
+        let file = FileId(xxh3_128(format!("{conversation}/{name}").as_bytes()));
+        // This comes first, so that no failure leaves a file that never expires.
+        if let Some(days) = retention_days {
+            audio_retention::schedule(state, tenant, file, at_ms, days).await?;
         }
-        // Post the text as a message instead of a file, so that it is redacted, searchable and included in emailed
-        // transcripts.
-        let command = Command::PostMessage {
+        let media_type = files::inbound::media_type("", &wav);
+        let audio = InboundFile {
             conversation,
-            author: Author::System,
-            body: Text::plain(text).into(),
+            file,
+            name,
+            media_type,
+            role: FileRole::Message,
+            content: wav,
         };
-        self.state
-            .backend
-            .command(self.tenant, Some(identity.key(at_ms, 1)), command)
-            .await?;
-        Ok(())
+        files::inbound::store(state, &identity, audio).await?;
+        let Some(provider) = settings.transcribe_with.clone() else {
+            return Ok(());
+        };
+        let entry = match is_voicemail {
+            true => Some(self.entry_of(conversation, file).await?),
+            false => None,
+        };
+        let (language, mut batch) = (settings.language.clone(), Batch::default());
+        Job {
+            conversation,
+            file,
+            entry,
+            provider,
+            language,
+            failures: 0,
+        }
+        .stage(&mut batch, at_ms);
+        state.records(tenant).commit(batch).await.map(drop)
     }
 
-    async fn has_file(&self, conversation: ConversationId, wanted: &str) -> Result<bool, Problem> {
+    async fn entry_of(&self, conversation: ConversationId, wanted: FileId) -> Result<Seq, Problem> {
         let (mut after, limit) = (0, ENTRIES_PAGE_MAX);
         loop {
-            let question = query::Entries {
-                conversation,
-                after,
-                limit,
-            };
-            let page = self.state.query(self.tenant, question).await?;
-            let is_there = page
-                .iter()
-                .any(|entry| matches!(&entry.kind, EntryKind::File { name, .. } if name == wanted));
-            match page.last().filter(|_| !is_there && is_full(&page, limit)) {
-                Some(last) => after = last.seq,
-                None => return Ok(is_there),
+            let page = self
+                .state
+                .query(
+                    self.tenant,
+                    query::Entries {
+                        conversation,
+                        after,
+                        limit,
+                    },
+                )
+                .await?;
+            let is_wanted = |kind: &EntryKind| matches!(kind, EntryKind::File { file, .. } if *file == wanted);
+            if let Some(entry) = page.iter().find(|entry| is_wanted(&entry.kind)) {
+                return Ok(entry.seq);
             }
+            after = page.last().ok_or_else(Problem::no_such_conversation)?.seq;
         }
     }
-}
-
-async fn transcribe(egress: &Egress, model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> anyhow::Result<String> {
-    #[derive(Deserialize)]
-    struct Transcription {
-        text: String,
-    }
-    let boundary = format!("{:032x}", rand::random::<u128>());
-    let field = format!("--{boundary}\r\nContent-Disposition: form-data; name=");
-    let head = format!(
-        "{field}\"model\"\r\n\r\n{}\r\n{field}\"file\"; filename=\"call.wav\"\r\nContent-Type: audio/wav\r\n\r\n",
-        model.model
-    );
-    let mut request = egress
-        .request(Method::POST, &model.endpoint("audio/transcriptions"))?
-        .timeout(Duration::from_millis(model.timeout_ms))
-        .header(
-            header::CONTENT_TYPE,
-            format!("multipart/form-data; boundary={boundary}"),
-        )
-        .body([head.as_bytes(), wav, format!("\r\n--{boundary}--\r\n").as_bytes()].concat());
-    if let Some(key) = key {
-        runtime::template_secrets::check_destination(&key, &model.endpoint("audio/transcriptions"))
-            .map_err(anyhow::Error::msg)?;
-        request = request.bearer_auth(key.value);
-    }
-    let response = request.send().await.map_err(EgressError::from)?;
-    let response = response.error_for_status().map_err(reqwest::Error::without_url)?;
-    let body = read_limited(response, RESPONSE_MAX_BYTES)
-        .await
-        .map_err(anyhow::Error::msg)?;
-    Ok(serde_json::from_slice::<Transcription>(&body)?.text)
 }

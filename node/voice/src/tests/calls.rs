@@ -1,5 +1,7 @@
 //! Tests of how a node handles call reports from the SIP bridge, and of access control for calls. Tests with real SIP
-//! phones are in `chaos-tests/counterparts/voice.py`.
+//! phones are in `chaos-tests/counterparts/voice`.
+
+mod audio;
 
 use std::sync::atomic::Ordering;
 
@@ -19,7 +21,7 @@ fn secret(line: &str) -> String {
 }
 
 fn line(secret: &str) -> Value {
-    json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+8190"]})
+    json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "allowed_destinations": ["+8190"]})
 }
 
 /// Returns a test node with the voice lines `main` and `other`, each with its own secret. The agent `aiko` is
@@ -99,10 +101,12 @@ async fn line_secret_grants_access_only_to_its_own_calls() {
     let ((id, _), chat) = (answered(&rig).await, rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
     for (method, what) in [
-        ("GET", "calls"),
+        ("POST", "heartbeat"),
         ("POST", "calls"),
         ("GET", "changes"),
         ("POST", "files"),
+        ("POST", "voicemails"),
+        ("GET", "voicemail-greeting"),
     ] {
         for (tenant, token) in [
             (OWN_TENANT, ""),
@@ -134,9 +138,34 @@ async fn line_secret_grants_access_only_to_its_own_calls() {
         assert_eq!(plan["conversation"], Value::Null);
         assert_eq!(upload(&rig, "other", id).await.status, 404);
     }
-    assert_eq!(rig.get(&others, &secret("other")).await.ok()["calls"], json!([]));
     assert_eq!(upload(&rig, "main", &id).await.status, 403, "recording is disabled");
     assert!(before == rig.node.rows_hash(), "a rejected request changed the state");
+}
+
+#[tokio::test]
+async fn only_the_owning_bridge_can_change_a_call() {
+    let rig = rig().await;
+    let plan = report(&rig, json!({"call": "1", "bridge": "a", "caller": "up"})).await;
+    for (bridge, fenced, phase) in [("b", true, "waiting"), ("a", false, "closed")] {
+        let hang_up = json!({"conversation": plan["conversation"], "bridge": bridge, "caller": "hung_up"});
+        assert_eq!(report(&rig, hang_up).await["fenced"], fenced);
+        let path = format!("/v1/conversations/{}", plan["conversation"].as_str().unwrap());
+        assert_eq!(rig.get(&path, &supervisor()).await.ok()["phase"], phase);
+    }
+}
+
+#[tokio::test]
+async fn late_heartbeat_does_not_displace_a_restarted_bridge() {
+    let rig = rig().await;
+    let path = format!("/v1/voice-lines/{OWN_TENANT}/main/heartbeat");
+    for (instance, replaced) in [("old", false), ("new", false), ("old", true), ("new", false)] {
+        let mut heartbeat = call_control::BridgeHeartbeat::default();
+        (heartbeat.status.name, heartbeat.status.instance) = ("bridge".to_owned(), instance.to_owned());
+        assert_eq!(
+            rig.post(&path, &secret("main"), json!(heartbeat)).await.ok()["replaced"],
+            replaced
+        );
+    }
 }
 
 #[tokio::test]
@@ -227,6 +256,7 @@ async fn recording_and_transcript_are_stored_once_and_can_be_emailed() {
     leg(&rig, &id, turn, "hung_up").await;
     for _ in 0..2 {
         assert_eq!(upload(&rig, "main", &id).await.status, 204);
+        crate::transcription::run_due(&rig.state, OWN_TENANT, 5).await.unwrap();
     }
     let to = json!({"address": "hana@example.org"});
     let sent = rig

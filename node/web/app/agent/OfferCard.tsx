@@ -1,26 +1,13 @@
-import { useQuery } from "@tanstack/react-query";
-import { useEffect } from "react";
-import { Link } from "react-aria-components";
+import { Suspense, useEffect } from "react";
+import { CallerHistory } from "@/calls/lazy";
 import { describePreview } from "@/conversation/callMarker";
-import { api, customerName, type Offer, serverNow, unwrap, useCan, useConversation, useNames } from "@/data";
+import { customerName, type Offer, serverNow, useCan, useConversation, useNames } from "@/data";
 import { t } from "@/i18n";
-import {
-  Avatar,
-  Button,
-  ChannelIcon,
-  channelLabel,
-  formatClock,
-  Identifier,
-  Kbd,
-  RelativeTime,
-  Skeleton,
-  useNow,
-} from "@/ui";
+import { Avatar, Button, ErrorBoundary, formatClock, Identifier, Kbd, Skeleton, useNow } from "@/ui";
 import { notifyDesktop } from "./alerts";
 import styles from "./Offers.module.css";
 
 export const ACCEPT_SHORTCUT = "alt+a";
-const HISTORY_MAX = 3;
 const URGENT_MS = 5000;
 
 interface OfferCardProps {
@@ -35,6 +22,7 @@ interface OfferCardProps {
 export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardProps) {
   const { data: conversation, isFetching } = useConversation(offer.conversation);
   const { agentName, queueName } = useNames();
+  const canReadContacts = useCan("contacts:read");
   const known = conversation ?? (offer.kind === "offer" ? offer : undefined);
   const name = conversation ? customerName(conversation) : t("agent.customer");
   const isCall = known?.channel === "voice";
@@ -86,7 +74,13 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
           {t(offer.kind === "offer" ? "agent.offer.accept" : "agent.offer.join")}
         </Button>
       </div>
-      {isCall && <CallerHistory customer={known.customer} current={offer.conversation} />}
+      {isCall && canReadContacts && (
+        <ErrorBoundary>
+          <Suspense>
+            <CallerHistory call={known} />
+          </Suspense>
+        </ErrorBoundary>
+      )}
     </article>
   );
 }
@@ -104,36 +98,5 @@ function Countdown({ from, until }: { from: number; until: number }) {
       {formatClock(Math.ceil(left / 1000) * 1000)}
       <span className={styles.bar} style={{ scale: `${Math.min(1, left / Math.max(1, until - from))} 1` }} />
     </span>
-  );
-}
-
-/** A caller's previous conversations. There is no time to look them up once the call is answered. */
-function CallerHistory({ customer, current }: { customer: string; current: string }) {
-  const { data } = useQuery({
-    queryKey: ["caller-history", current],
-    queryFn: () =>
-      unwrap(
-        api.GET("/v1/contacts/{customer}/conversations", {
-          params: { path: { customer }, query: { limit: HISTORY_MAX + 1, previews: true } },
-        }),
-      ),
-    select: ({ conversations }) =>
-      conversations.filter(({ conversation }) => conversation !== current).slice(0, HISTORY_MAX),
-    enabled: useCan("contacts:read"),
-  });
-  if (!data?.length) return null;
-  return (
-    <div className={styles.history}>
-      {t("agent.offer.history")}
-      {data.map(({ conversation, number, channel, attributes, subject, preview, started_at_ms }) => (
-        <Link key={conversation} href={`/conversations/${number}`}>
-          <ChannelIcon channel={channel} />
-          <span className="truncate">
-            {attributes?.["staff.summary"] ?? subject ?? describePreview(preview) ?? channelLabel(channel)}
-          </span>
-          <RelativeTime compact at={started_at_ms} />
-        </Link>
-      ))}
-    </div>
   );
 }

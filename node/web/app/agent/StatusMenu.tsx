@@ -1,5 +1,6 @@
-import { ChartNoAxesColumn, ChevronDown, CircleDot, Power } from "lucide-react";
+import { ChartNoAxesColumn, ChevronDown, CircleDot, Headset, Power } from "lucide-react";
 import { lazy, Suspense, useState } from "react";
+import { AudioSettingsDialog } from "@/calls/lazy";
 import { useAgentState, useCan, useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/shell/commands";
@@ -29,7 +30,7 @@ export function StatusMenu() {
 function StatusControls({ current }: { current: Status }) {
   const custom = useDirectory().data?.statuses ?? [{ name: "" }];
   const liveCount = useAgentState(({ active }) => Object.values(active).filter(({ live }) => live).length);
-  const [dialog, setDialog] = useState<"performance" | "offline">();
+  const [dialog, setDialog] = useState<"performance" | "audio" | "offline">();
   const [isPending, setPending] = useState(false);
   const isOffline = current.state === "offline";
   const statuses: Status[] = [
@@ -109,6 +110,9 @@ function StatusControls({ current }: { current: Status }) {
           <MenuItem icon={ChartNoAxesColumn} onAction={() => setDialog("performance")}>
             {t("agent.performance.title")}
           </MenuItem>
+          <MenuItem icon={Headset} onAction={() => setDialog("audio")}>
+            {t("calls.audioSettings")}
+          </MenuItem>
         </Menu>
       </MenuTrigger>
       <ConfirmDialog
@@ -120,7 +124,10 @@ function StatusControls({ current }: { current: Status }) {
       >
         {t("agent.status.offlineConsequence", { count: liveCount })}
       </ConfirmDialog>
-      <Suspense>{dialog === "performance" && <PerformanceDialog onClose={() => setDialog(undefined)} />}</Suspense>
+      <Suspense>
+        {dialog === "performance" && <PerformanceDialog onClose={() => setDialog(undefined)} />}
+        {dialog === "audio" && <AudioSettingsDialog onClose={() => setDialog(undefined)} />}
+      </Suspense>
     </div>
   );
 }

@@ -117,6 +117,8 @@ async function report(frame: Extract<ServerFrame, { agent_seq: number }>, before
       before.offers.some((offer) => offer.conversation === conversation);
     if (wasOffered || isOwnChange(conversation)) return;
     const view = await queryClient.fetchQuery(conversationQuery(conversation)).catch(() => undefined);
+    // The first assignee of an outbound call placed it.
+    if (view?.attributes?.["token.callee"] && frame.epoch === 1) return;
     const woke = view && (await wokeAt(conversation, view.last_seq, frame.at_ms).catch(() => false));
     add("assigned", t(woke ? "agent.notice.woke" : "agent.notice.assigned", { name: customerName(view ?? frame) }), {
       conversation,

@@ -1,11 +1,11 @@
 import { type Conversation, randomId } from "@kaiwa/sdk";
-import { Pause, Phone, Play, ScreenShare, Video } from "lucide-react";
+import { Phone, ScreenShare, Video } from "lucide-react";
 import { isPhoneCall } from "@/conversation/access";
-import { errorMessage, useAgentState, useResources } from "@/data";
+import { useAgentState, useResources } from "@/data";
 import { t } from "@/i18n";
-import { IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import type { CallKind } from "../../sdk/call/signaled";
-import { isHandling, isOnHold, setFlag, useChatCalls } from "./state";
+import { isHandling, useChatCalls } from "./state";
 
 const KINDS = [
   ["voice", Phone],
@@ -13,24 +13,9 @@ const KINDS = [
   ["screen", ScreenShare],
 ] as const;
 
-/** The assignee's call actions: Hold in a phone call, and starting a call in a chat if WebRTC is configured. */
+/** Lets the assignee start a call in a chat, if WebRTC is configured. */
 export function CallControls({ conversation }: { conversation: Conversation }) {
-  if (!isHandling(conversation)) return null;
-  if (isPhoneCall(conversation)) return <HoldButton conversation={conversation} />;
-  return conversation.channel === "web_chat" && <CallMenu conversation={conversation} />;
-}
-
-function HoldButton({ conversation }: { conversation: Conversation }) {
-  const isHeld = isOnHold(conversation);
-  const toggle = () => setFlag(conversation, "on_hold", !isHeld).catch((error) => toast.error(errorMessage(error)));
-  return (
-    <IconButton
-      icon={isHeld ? Play : Pause}
-      label={t(isHeld ? "calls.resume" : "calls.hold")}
-      variant={isHeld ? "primary" : "ghost"}
-      onPress={toggle}
-    />
-  );
+  return isHandling(conversation) && conversation.channel === "web_chat" && <CallMenu conversation={conversation} />;
 }
 
 function CallMenu({ conversation: { conversation, customer_present } }: { conversation: Conversation }) {

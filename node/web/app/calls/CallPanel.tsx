@@ -10,36 +10,31 @@ import {
   ScreenShareOff,
 } from "lucide-react";
 import { useEffect, useRef, useState, useSyncExternalStore } from "react";
-import { Link } from "react-aria-components";
 import { customerName, useConversation } from "@/data";
 import { t } from "@/i18n";
-import { Avatar, Banner, Button, formatClock, IconButton, Identifier, ToggleIconButton, useNow } from "@/ui";
-import type { Call } from "../../sdk/call/call";
+import { Button, IconButton, ToggleIconButton } from "@/ui";
 import type { CallRequest } from "../../sdk/call/signaled";
-import { CallControls } from "./CallControls";
+import { CallHeader } from "./CallHeader";
 import styles from "./CallPanel.module.css";
 import { ChatCall } from "./chatCall";
 import { DrawingLayer } from "./DrawingLayer";
-import { Softphone } from "./softphone";
-import { isOnHold } from "./state";
+import { useSpeaker } from "./devices";
 
 interface CallPanelProps {
-  conversation: string;
-  /** Absent for a phone call. */
-  request?: CallRequest;
+  request: CallRequest;
   onOpen: (conversation: string) => void;
 }
 
-/** Runs one call while it is mounted, and shows its media and controls. */
+/** Runs a call in a chat while it is mounted, and shows its media and controls. */
 export function CallPanel(props: CallPanelProps) {
-  const { conversation, request } = props;
-  const [call, setCall] = useState<Call>();
+  const { request } = props;
+  const [call, setCall] = useState<ChatCall>();
   useEffect(() => {
-    const started = request ? new ChatCall(request) : new Softphone(conversation);
+    const started = new ChatCall(request);
     setCall(started);
     void started.start();
     return () => started.close();
-  }, [conversation, request]);
+  }, [request]);
   return call && <CallCard {...props} call={call} />;
 }
 
@@ -51,46 +46,30 @@ function useStream(stream: MediaStream | undefined) {
   return ref;
 }
 
-function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & { call: Call }) {
+function CallCard({ request: { conversation: id, kind }, onOpen, call }: CallPanelProps & { call: ChatCall }) {
   const { phase, isMuted, connectedAt, local, remote } = useSyncExternalStore(call.changed.subscribe, () => call.state);
   const { data: conversation } = useConversation(id);
   const remoteVideo = useStream(remote);
   const localVideo = useStream(local);
   const [isMinimized, setMinimized] = useState(false);
   const [isDrawing, setDrawing] = useState(false);
-  const now = useNow(1000);
+  useSpeaker(remoteVideo, local);
   if (phase === "idle") return null;
 
-  const kind = request?.kind ?? "phone";
   const name = conversation ? customerName(conversation) : t("agent.customer");
   const hasPicture = kind === "video" || (kind === "screen" && remote !== undefined);
-  const canDraw = call instanceof ChatCall && kind === "video" && connectedAt !== undefined && !isMinimized;
-  const activity = conversation && isOnHold(conversation) ? "onHold" : isMuted ? "muted" : "connected";
-  const status = phase === "connected" ? activity : phase;
+  const canDraw = kind === "video" && connectedAt !== undefined && !isMinimized;
+  const status = phase === "connected" && isMuted ? "muted" : phase;
   return (
     <section
       aria-label={t(`calls.kind.${kind}`)}
       className={styles.panel}
       data-drawing={(canDraw && isDrawing) || undefined}
     >
-      <div className={styles.header}>
-        <Avatar name={name} />
-        <div className={styles.who}>
-          <Link className="truncate" onPress={() => onOpen(id)}>
-            <Identifier>{name}</Identifier>
-          </Link>
-          <span role="status" data-status={status}>
-            {t(`calls.status.${status}`)}
-            {isMinimized && kind === "video" && ` · ${t("calls.cameraOn")}`}
-          </span>
-        </div>
-        {connectedAt && (
-          <span role="timer" className={styles.timer}>
-            {formatClock(now - connectedAt)}
-          </span>
-        )}
-      </div>
-      {phase === "blocked" && <Banner tone="danger">{t("calls.ended.denied")}</Banner>}
+      <CallHeader name={name} status={status} since={connectedAt} onOpen={() => onOpen(id)}>
+        {t(`calls.status.${status}`)}
+        {isMinimized && kind === "video" && ` · ${t("calls.cameraOn")}`}
+      </CallHeader>
       <div className={styles.media} hidden={!hasPicture || isMinimized}>
         <video
           ref={remoteVideo}
@@ -113,7 +92,6 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
         )}
       </div>
       <div className={styles.controls}>
-        {phase === "blocked" && <Button onPress={() => call.start()}>{t("common.retry")}</Button>}
         {local && (
           <ToggleIconButton
             variant="secondary"
@@ -123,7 +101,6 @@ function CallCard({ conversation: id, request, onOpen, call }: CallPanelProps & 
             onChange={(muted) => call.setMuted(muted)}
           />
         )}
-        {kind === "phone" && conversation && <CallControls conversation={conversation} />}
         {canDraw && (
           <ToggleIconButton icon={Pencil} label={t("calls.draw")} isSelected={isDrawing} onChange={setDrawing} />
         )}

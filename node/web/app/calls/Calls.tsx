@@ -3,6 +3,7 @@ import { useShallow } from "zustand/react/shallow";
 import { CobrowseCard, useCobrowsing } from "@/cobrowse/state";
 import { isPhoneCall } from "@/conversation/access";
 import { useAgentState } from "@/data";
+import { PhonePanel } from "./lazy";
 import { useChatCalls } from "./state";
 
 const CallPanel = lazy(async () => ({ default: (await import("./CallPanel")).CallPanel }));
@@ -21,10 +22,10 @@ export function Calls({ onOpen }: { onOpen: (conversation: string) => void }) {
   return (
     <Suspense>
       {phoneCalls.map((id) => (
-        <CallPanel key={id} conversation={id} onOpen={onOpen} />
+        <PhonePanel key={id} id={id} onOpen={onOpen} />
       ))}
       {chatCalls.map((request) => (
-        <CallPanel key={request.id} conversation={request.conversation} request={request} onOpen={onOpen} />
+        <CallPanel key={request.id} request={request} onOpen={onOpen} />
       ))}
       {sessions.map((session) => (
         <Suspense key={session.id}>

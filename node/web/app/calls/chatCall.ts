@@ -5,6 +5,7 @@ import { formatClock, toast } from "@/ui";
 import { type CallFailure, type CallRequest, SignaledCall } from "../../sdk/call/signaled";
 import type { UntrustedSignal } from "../../sdk/signals";
 import { addNote, updateInCallFlag } from "./activity";
+import { openMicrophone } from "./devices";
 import { isHandling, useChatCalls } from "./state";
 
 /** The assignee's end of a call in a chat. */
@@ -21,6 +22,8 @@ export class ChatCall extends SignaledCall {
     if (kind === "screen" || (await this.capture(kind))) this.repeat({ type: "ring", kind });
     else this.end("denied");
   }
+
+  protected override openDevices = openMicrophone;
 
   protected mayContinue(): boolean {
     return isHandling(useAgentState.getState().active[this.conversation]);

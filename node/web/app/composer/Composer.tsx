@@ -51,6 +51,7 @@ function obstacleTo(mode: Mode, conversation: Conversation, access: Access): str
   if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
   if (mode === "side") return access.isMine || access.canReply ? undefined : t("composer.blocked.assignee");
   if (isPhoneCall(conversation)) return t("composer.blocked.call");
+  if (conversation.channel === "voicemail") return t("composer.blocked.voicemail");
   if (!access.canReply) return t(access.role ? "composer.blocked.role" : "composer.blocked.assignee");
   return undefined;
 }

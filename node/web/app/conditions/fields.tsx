@@ -48,7 +48,7 @@ export function useFields(usage?: Usage): FieldDefinition[] {
   const customFields = useResources(isSegment ? "customer_field" : "conversation_field").data ?? [];
 
   const named = ({ name }: { name: string }) => ({ id: name, label: name });
-  const channels = new Set(["web_chat", "email", "voice", ...accounts.map(({ channel }) => channel)]);
+  const channels = new Set(["web_chat", "email", "voice", "voicemail", ...accounts.map(({ channel }) => channel)]);
   // The search index matches only whole values.
   const extend = (more: Operator[]) => (usage === "view" ? OPTIONAL : [...EQUALITY, ...more, ...PRESENCE]);
   const text = [...SUBSTRING, ...OPTIONAL];

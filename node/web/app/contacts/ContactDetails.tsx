@@ -1,6 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { Building2, MapPin } from "lucide-react";
 import { t } from "@/i18n";
+import { CallButton } from "@/outbound/lazy";
 import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
 import { allAddresses, fieldLabel, fieldText } from "./display";
 import { BUILT_IN_FIELDS } from "./fields";
@@ -33,6 +34,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
             <span className={styles.copy}>
               <CopyButton text={address} label={t("contacts.copy", { address })} />
             </span>
+            {/^\+\d+$/.test(address) && <CallButton number={address} customer={contact.customer} />}
           </li>
         ))}
         {company && (

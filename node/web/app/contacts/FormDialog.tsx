@@ -12,6 +12,7 @@ interface FormDialogProps {
   isDisabled?: boolean;
   /** The dialog closes when this resolves, and shows the error if it rejects. */
   onSubmit: () => Promise<unknown>;
+  describeError?: (error: unknown) => string;
   onClose: () => void;
   children: ReactNode;
 }
@@ -19,7 +20,15 @@ interface FormDialogProps {
 const reveal = (element: HTMLElement | null) => void element?.scrollIntoView({ block: "nearest" });
 
 /** A form in a dialog that is open for as long as it is mounted. */
-export function FormDialog({ submitLabel, isDisabled, onSubmit, onClose, children, ...props }: FormDialogProps) {
+export function FormDialog({
+  submitLabel,
+  isDisabled,
+  onSubmit,
+  describeError = errorMessage,
+  onClose,
+  children,
+  ...props
+}: FormDialogProps) {
   const { mutate, isPending, error } = useMutation({ mutationFn: onSubmit, onSuccess: () => onClose() });
   return (
     <Dialog
@@ -39,7 +48,7 @@ export function FormDialog({ submitLabel, isDisabled, onSubmit, onClose, childre
       {children}
       {error && (
         <div ref={reveal}>
-          <Banner tone="danger">{errorMessage(error)}</Banner>
+          <Banner tone="danger">{describeError(error)}</Banner>
         </div>
       )}
     </Dialog>

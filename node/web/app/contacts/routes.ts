@@ -1,5 +1,6 @@
 import { createRoute } from "@tanstack/react-router";
 import { withCatalogs } from "@/i18n";
+import { loadDialer } from "@/outbound/lazy";
 import { lazyPage } from "@/shell/lazyPage";
 import { appRoute } from "@/shell/routes";
 
@@ -34,4 +35,5 @@ export const contactRoutes = [
     }),
     component: lazyPage(() => import("./CompanyPage"), "CompanyPage"),
   }),
+  createRoute({ getParentRoute, path: "/dialer", component: lazyPage(loadDialer, "DialerPage") }),
 ] as const;

@@ -30,6 +30,7 @@ export function accessTo(conversation: Conversation, { agent: me, permissions }:
     canSupervise: manages && handles && !isMine && status !== "resolved" && Boolean(assignee || role),
     canReply:
       !isPhoneCall(conversation) &&
+      conversation.channel !== "voicemail" &&
       (role
         ? role === "conference" || role === "barge"
         : isMine || canClaim || (writes && (status === "open" || canUpdate))),

@@ -7,9 +7,11 @@ export type Language = keyof typeof LANGUAGES;
 
 /** The areas that are left out of the first load. */
 export const LAZY_CATALOGS = {
+  audio: { en: () => import("./en/audio.json"), ja: () => import("./ja/audio.json") },
   account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
   ai: { en: () => import("./en/ai.json"), ja: () => import("./ja/ai.json") },
   auth: { en: () => import("./en/auth.json"), ja: () => import("./ja/auth.json") },
+  dialer: { en: () => import("./en/dialer.json"), ja: () => import("./ja/dialer.json") },
   automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
   bots: { en: () => import("./en/bots.json"), ja: () => import("./ja/bots.json") },
   chat: { en: () => import("./en/chat.json"), ja: () => import("./ja/chat.json") },
@@ -20,10 +22,13 @@ export const LAZY_CATALOGS = {
   email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
   explanation: { en: () => import("./en/explanation.json"), ja: () => import("./ja/explanation.json") },
   interactive: { en: () => import("./en/interactive.json"), ja: () => import("./ja/interactive.json") },
+  ivr: { en: () => import("./en/ivr.json"), ja: () => import("./ja/ivr.json") },
+  phoneLines: { en: () => import("./en/phoneLines.json"), ja: () => import("./ja/phoneLines.json") },
   settings: { en: () => import("./en/settings.json"), ja: () => import("./ja/settings.json") },
   schema: { en: () => import("./en/schema.json"), ja: () => import("./ja/schema.json") },
   resources: { en: () => import("./en/resources.json"), ja: () => import("./ja/resources.json") },
   slas: { en: () => import("./en/slas.json"), ja: () => import("./ja/slas.json") },
+  softphone: { en: () => import("./en/softphone.json"), ja: () => import("./ja/softphone.json") },
   templates: { en: () => import("./en/templates.json"), ja: () => import("./ja/templates.json") },
   reports: { en: () => import("./en/reports.json"), ja: () => import("./ja/reports.json") },
   insights: { en: () => import("./en/insights.json"), ja: () => import("./ja/insights.json") },

@@ -22,6 +22,8 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
   if (name === "language" && /^[a-z]{2,3}(-[a-z]{2})?$/i.test(text)) return languages.of(text);
   const reason = `insights.handoff.${text}`;
   if (key === "staff.handoff_reason" && isMessageKey(reason)) return t(reason);
+  const status = `dialer.status.${text}`;
+  if (name === "dial_status" && isMessageKey(status)) return t(status);
   if (!isWebUrl(text)) return <Identifier>{text}</Identifier>;
   return (
     <a href={text} title={text} target="_blank" rel="noreferrer" className={styles.clamp}>

@@ -1,6 +1,8 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
+import { Suspense } from "react";
+import { CallerHistory } from "@/calls/lazy";
 import { describePreview } from "@/conversation/callMarker";
 import { ApiError, api, unwrap } from "@/data";
 import { t } from "@/i18n";
@@ -42,7 +44,11 @@ function Item({ conversation }: { conversation: Conversation }) {
 }
 
 /** The contact's most recent other conversations, on any channel. */
-export function History({ conversation: { conversation: id, customer, merged } }: { conversation: Conversation }) {
+export function History({
+  conversation: { conversation: id, customer, merged, channel },
+}: {
+  conversation: Conversation;
+}) {
   const { data, error, isPending, refetch } = useQuery({
     queryKey: ["history", customer, merged],
     // One more for the open conversation, and one to learn whether there are others.
@@ -74,6 +80,7 @@ export function History({ conversation: { conversation: id, customer, merged } }
         )
       }
     >
+      <Suspense>{channel === "voice" && <CallerHistory call={{ conversation: id, customer }} onlyMatches />}</Suspense>
       {content()}
     </Section>
   );

@@ -6,20 +6,28 @@ import { humanize } from "@/ui/format";
 const TECHNICAL = new Set([
   "ai_agent",
   "answer_until_ms",
+  "callee",
   "cc",
   "churn_risk",
   "contact_company",
   "external_id",
+  "external_status",
+  "external_turn",
   "in_call",
+  "ivr_outcome",
   "labelled",
   "mailbox",
   "model_summary",
   "on_hold",
   "recipient",
+  "recording",
+  "recording_pause_requested",
   "sender_address",
+  "sent_to_voicemail",
   "spam",
   "subject",
   "summary",
+  "voice_bridge",
 ]);
 
 export const isTechnical = (name: string): boolean => TECHNICAL.has(name) || name.startsWith("field.");
@@ -48,6 +56,8 @@ export function visibleAttributes({
     if (isTechnical(name) || value === "") continue;
     // The other values describe a single email, whose card shows them.
     if (name === "automatic" && value !== "no-reply") continue;
+    // On an outbound call, this is the caller ID.
+    if (name === "dialed" && attributes["token.callee"]) continue;
     const identity = JSON.stringify([name, value]);
     if (!distinct.get(identity)?.verification?.verified)
       distinct.set(identity, { key, name, value, verification: attribute_verification?.[key] });

@@ -1,6 +1,7 @@
 import type { Permission } from "@kaiwa/sdk";
 import {
   Archive,
+  AudioLines,
   Ban,
   Blocks,
   Bot,
@@ -15,6 +16,7 @@ import {
   FileUser,
   FlaskConical,
   GraduationCap,
+  Grip,
   KeyRound,
   Layers,
   LayoutGrid,
@@ -26,6 +28,8 @@ import {
   MessageCircle,
   MessageSquareText,
   Phone,
+  PhoneOff,
+  PhoneOutgoing,
   Plug,
   Radio,
   Rocket,
@@ -102,10 +106,10 @@ export const PAGES = {
       page("provisioning", UserCog, SECURITY, lazy(() => import("./security/ProvisioningPage"), "ProvisioningPage", "security")),
     ]),
     ...group("channels", [
-      page("channels", LayoutGrid, READ, lazy(() => import("./channels"), "ChannelsPage", "resources", "messaging", "mailboxes", "templates")),
+      page("channels", LayoutGrid, READ, lazy(() => import("./channels"), "ChannelsPage", "resources", "messaging", "mailboxes", "templates", "phoneLines")),
       page("email", Mail, READ, lazy(() => import("./email/EmailPage"), "EmailPage", "mailboxes")),
       page("widgets", MessageCircle, READ, lazy(() => import("./widgets/WidgetsPage"), "WidgetsPage", "widgets")),
-      page("phone-lines", Phone, READ, lazy(() => import("./channels"), "PhoneLinesPage", "resources")),
+      page("phone-lines", Phone, READ, lazy(() => import("./phone/PhoneLinesPage"), "PhoneLinesPage", "phoneLines", "dialer", "mailboxes")),
       page("calls", Video, READ, lazy(() => import("./channels"), "CallsPage", "resources")),
     ]),
     ...group("service", [
@@ -126,6 +130,7 @@ export const PAGES = {
     ]),
     ...group("knowledge", [
       page("assistants", Sparkles, READ, lazy(() => import("./knowledge"), "AssistantsPage", "resources")),
+      page("transcription", AudioLines, READ, lazy(() => import("./phone/TranscriptionPage"), "TranscriptionPage", "phoneLines")),
       page("ai-providers", Cpu, READ, lazy(() => import("@/ai/settings"), "ProvidersPage", "ai")),
       page("ai-tools", Wrench, READ, lazy(() => import("@/ai/settings"), "ToolsPage", "ai")),
       page("mcp-servers", Plug, READ, lazy(() => import("@/ai/settings"), "McpServersPage", "ai")),
@@ -141,6 +146,7 @@ export const PAGES = {
       page("retention", Archive, ["settings:read", "data:erase"], lazy(() => import("./privacy/RetentionPage"), "RetentionPage", "privacy")),
       page("redaction", EyeOff, READ, lazy(() => import("./privacy/RedactionPage"), "RedactionPage", "privacy")),
       page("blocklist", Ban, ["blocklist:write"], lazy(() => import("./privacy/BlocklistPage"), "BlocklistPage", "privacy")),
+      page("do-not-call", PhoneOff, ["blocklist:write"], lazy(() => import("@/outbound/DoNotCallPage"), "DoNotCallPage", "dialer")),
       page("legal-holds", Scale, ["data:erase"], lazy(() => import("./privacy/LegalHoldsPage"), "LegalHoldsPage", "privacy")),
       page("data-requests", FileUser, ["data:erase", "data:export"], lazy(() => import("./privacy/DataRequestsPage"), "DataRequestsPage", "privacy")),
       page("audit", ScrollText, ["audit:read"], lazy(() => import("./privacy/AuditPage"), "AuditPage", "audit", "people")),
@@ -157,8 +163,10 @@ export const PAGES = {
     ]),
     ...group("outreach", [
       page("bots", Bot, READ, lazy(() => import("./bots/BotsPage"), "BotsPage", "bots")),
+      page("ivr", Grip, READ, lazy(() => import("./bots/ivr/IvrPage"), "IvrPage", "bots", "ivr")),
       page("ai-agents", Sparkles, READ, lazy(() => import("@/ai/settings"), "AgentsPage", "ai", "bots")),
       page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound")),
+      page("call-campaigns", PhoneOutgoing, READ, lazy(() => import("@/outbound/CallCampaignsPage"), "CallCampaignsPage", "dialer")),
     ]),
   ],
 };

@@ -5,6 +5,7 @@ import { useNewConversationOpen } from "@/composer/email/compose";
 import { useCan, useDirectory, useSession } from "@/data";
 import { DemoPanel } from "@/demo/DemoPanel";
 import { t } from "@/i18n";
+import { CallButton } from "@/outbound/lazy";
 import { SearchBox } from "@/search/SearchBox";
 import { Button, IconButton, Logo, Tooltip, useIsPhone, useMediaQuery } from "@/ui";
 import styles from "./AppShell.module.css";
@@ -83,6 +84,7 @@ export function TopBar() {
         {isAgent && (
           <>
             <NewConversation />
+            <CallButton />
             <Isolated>
               <NotificationsButton />
               <StatusMenu />

@@ -17,6 +17,7 @@ import {
   Send,
   Smartphone,
   Video,
+  Voicemail,
   Zap,
 } from "lucide-react";
 import { isMessageKey, t } from "@/i18n";
@@ -27,6 +28,7 @@ const ICONS = new Map<string, LucideIcon>(
     web_chat: MessageSquare,
     email: Mail,
     voice: Phone,
+    voicemail: Voicemail,
     phone: Phone,
     callback: PhoneOutgoing,
     video: Video,

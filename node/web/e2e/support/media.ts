@@ -17,10 +17,12 @@ export function fakeMedia(microphone: string) {
   };
 }
 
-/** Writes ten seconds of a sine wave as a WAV file. */
-export function writeTone(path: string, hertz: number) {
-  const rate = 8000;
-  const samples = Int16Array.from({ length: rate * 10 }, (_, at) => 6000 * Math.sin((2 * Math.PI * hertz * at) / rate));
+/** Writes a sine wave as a WAV file. */
+export function writeTone(path: string, hertz: number, { rate = 8000, seconds = 10 } = {}) {
+  const samples = Int16Array.from(
+    { length: rate * seconds },
+    (_, at) => 6000 * Math.sin((2 * Math.PI * hertz * at) / rate),
+  );
   const u32 = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer);
   const u16 = (...values: number[]) => Buffer.from(Uint16Array.from(values).buffer);
   const chunk = (id: string, ...parts: Buffer[]) =>

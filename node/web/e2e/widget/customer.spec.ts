@@ -113,7 +113,7 @@ test("a callback needs a phone line and a valid number", async ({ chat, page, wo
   await expect(offer).toHaveCount(0);
   await workspace.load(`
     secret = [{ name = "line", value = "the-secret-of-the-voice-line" }]
-    voice_line = [{ name = "line", secret = "line", country = "JP", bridge_url = "http://127.0.0.1:9", callback_prefixes = ["+81"] }]`);
+    voice_line = [{ name = "line", secret = "line", country = "JP", bridge_url = "http://127.0.0.1:9", allowed_destinations = ["+81"] }]`);
   const settings = async () => (await request.get(`${workspace.url}/v1/widgets/${workspace.id}/shop`)).json();
   await expect.poll(settings).toMatchObject({ callbacks: true });
   await page.reload();

@@ -186,7 +186,7 @@ test("B15: the server refuses callbacks without a phone line, and the settings s
     secret = "provider"
     country = "JP"
     bridge_url = "http://127.0.0.1:9"
-    callback_prefixes = ["+8190"]`);
+    allowed_destinations = ["+8190"]`);
   await page.reload();
   await expect(page.getByText("Waiting customers can request a callback.")).toBeVisible();
   for (const text of ["asdf", "+81 90 1234"]) await expect(request(text)).rejects.toThrow("invalid_phone_number");

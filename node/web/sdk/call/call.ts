@@ -11,7 +11,7 @@ const RETRY_MS = 1000;
 export type Fetcher = Pick<RestClient, "fetch">;
 
 interface CallState {
-  /** An `idle` call is not shown: another tab or a desk phone has it. `blocked` means that it has no microphone. */
+  /** An `idle` call has not started, or another tab or a desk phone has it. `blocked` means that it has no microphone. */
   phase: "idle" | "ringing" | "connecting" | "connected" | "blocked";
   isMuted: boolean;
   /** When media first flowed, in Unix milliseconds. */
@@ -63,12 +63,16 @@ export abstract class Call {
   protected async capture(kind: "voice" | "video" | "screen"): Promise<boolean> {
     const devices: MediaDevices | undefined = navigator.mediaDevices;
     const video = kind === "video" && { facingMode: "user" };
-    const request =
-      kind === "screen" ? devices?.getDisplayMedia?.({ video: true }) : devices?.getUserMedia({ audio: true, video });
+    const request = kind === "screen" ? devices?.getDisplayMedia?.({ video: true }) : this.openDevices(video);
     const local = await request?.catch(() => undefined);
     this.update({ local });
     if (this.closed.aborted) this.close(); // The call ended while the browser was asking.
     return local !== undefined && !this.closed.aborted;
+  }
+
+  /** Opens the microphone, and the camera unless `video` is false. */
+  protected async openDevices(video: MediaStreamConstraints["video"]): Promise<MediaStream> {
+    return navigator.mediaDevices.getUserMedia({ audio: true, video });
   }
 
   /** Fetches the ICE servers, waiting out an outage. */

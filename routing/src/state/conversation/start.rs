@@ -7,7 +7,7 @@ use thin_vec::ThinVec;
 
 use super::admission::{self, Admission};
 use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
-use crate::channels::ChannelAddress;
+use crate::channels::{ChannelAddress, IVR_OUTCOME};
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Phase, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
@@ -69,12 +69,40 @@ pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
             }),
         };
     }
-    begin(d, who, message)
+    match message {
+        Some(summary) if who.attributes.contains_key(IVR_OUTCOME) && !is_customer_initiated(d, &who) => {
+            record_ivr_call(d, &who, summary)
+        }
+        _ => begin(d, who, message),
+    }
+}
+
+/// Creates the closed conversation of a phone call that ended in the IVR.
+fn record_ivr_call(d: &mut Draft<'_>, who: &NewConversation<'_>, summary: &Body) -> Result<Receipt, Rejection> {
+    let queue = who.classification.queues.first().copied();
+    if let Some(queue) = queue {
+        d.queue(queue)?;
+    }
+    let mut row = new_conversation_row(d, who);
+    row.queue = queue;
+    row.stage = Stage::Closed { until_ms: d.at_ms };
+    row.service.ended_at_ms = Some(d.at_ms);
+    d.put_conversation(row);
+    d.emit(Event::Started {
+        conversation: who.id,
+        customer: who.customer.clone(),
+        channel: who.channel.clone(),
+        queue: None,
+    });
+    message::post_system_message(d, who.id, summary.clone())?;
+    Ok(d.receipt_for(who.id))
 }
 
 /// Creates a conversation, even if the customer already has an open one. The caller must have validated `who` and
 /// `message`.
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
+    let is_voicemail = who.channel.0 == Channel::VOICEMAIL && !is_customer_initiated(d, &who);
+    d.asynchronous |= is_voicemail;
     // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
     if !d.asynchronous {
         check_customer_limits(d, &who)?;
@@ -123,6 +151,11 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if !who.tags.is_empty() {
         features::update(d, id, |state| state.tags.clone_from(who.tags))?;
     }
+    if let Some(&Principal::Agent(agent)) = d.by()
+        && d.conversation(id)?.is_outbound_call()
+    {
+        return start_call(d, &who, agent);
+    }
     let here = who.schedule.and_then(|given| snooze::already_available(d, given));
     if let (Some(given), None) = (who.schedule, here) {
         return start_later(d, &who, given, message);
@@ -138,7 +171,11 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     });
     let place = match bot_answers {
         true => admission::admit_for_bot(d, queues)?,
-        false => admission::admit(d, queues)?,
+        false => match admission::admit(d, queues)? {
+            // The caller has hung up, so an offline message would reach nobody.
+            Admission::Offline { queue, .. } if is_voicemail => Admission::Queue(queue),
+            admission => admission,
+        },
     };
     let (customer, channel) = (who.customer.clone(), who.channel.clone());
     let (called, said);
@@ -155,7 +192,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
                 .transpose()?;
             said = take_message(d, id, message)?;
             let greeting = d.queue(queue)?.settings.greeting.clone();
-            if !greeting.is_empty() && who.recipient.is_none() {
+            if !greeting.is_empty() && who.recipient.is_none() && !is_voicemail {
                 message::post_system_text(d, id, greeting)?;
             }
             prefer(d, id, preference)?;
@@ -258,6 +295,31 @@ fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
     index.serving_other_channels > 0
         && !channel.is_spoken()
         && (in_use().count() < limits::CHANNELS_MAX || in_use().any(|known| **known == *channel))
+}
+
+/// Assigns an outbound call to the agent who places it. The call never waits, so its queue may be closed or full.
+fn start_call(d: &mut Draft<'_>, who: &NewConversation<'_>, agent: AgentId) -> Result<Receipt, Rejection> {
+    let (id, queue) = (who.id, who.classification.queues.first().copied());
+    crate::state::draft::must_be_connected(d.agent(agent)?)?;
+    offer::must_have_capacity(d.agent(agent)?, agent, who.channel)?;
+    let is_in_progress = |row: &Conversation| row.id != id && row.is_outbound_call() && row.owner().is_some();
+    if (d.base().conversations_of_customer(who.customer)).any(|other| d.conversation(other).is_ok_and(is_in_progress)) {
+        let what = "a call to this contact".to_owned();
+        return Err(Rejection::AlreadyExists { what });
+    }
+    let row = d.conversation_mut(id)?;
+    (row.queue, row.entered) = (queue, queue);
+    d.emit(Event::Started {
+        conversation: id,
+        customer: who.customer.clone(),
+        channel: who.channel.clone(),
+        queue,
+    });
+    offer::force_assign(d, id, agent, crate::factor::Factor::SelfAssigned.text().to_owned())?;
+    Ok(Receipt {
+        epoch: Some(d.conversation(id)?.epoch),
+        ..d.receipt_for(id)
+    })
 }
 
 /// Starts a conversation as snoozed. It belongs to its first candidate queue, and begins waiting there when the snooze

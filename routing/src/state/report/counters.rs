@@ -45,7 +45,7 @@ impl ReportFold<'_> {
         match event {
             // An outbound conversation, which starts closed, is not a repeat contact.
             Event::Started { conversation, .. } => {
-                if let Some(row) = row(conversation).filter(|row| row.open()) {
+                if let Some(row) = row(conversation).filter(|row| row.open() && !row.is_outbound_call()) {
                     self.mark(row, Mark::Contacted);
                 }
             }

@@ -227,6 +227,10 @@ impl ReportFold<'_> {
     /// Starts measuring the wait for a first reply if the conversation has just entered a queue or moved to a different
     /// one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
+        // Counting an outbound call as answered at once would inflate the service level.
+        if before.is_none() && row.is_outbound_call() && row.owner().is_some() {
+            return;
+        }
         // An undo restored the waits that closing had canceled.
         if waits.queue.is_some() && before.is_some_and(|before| !before.open()) {
             return;

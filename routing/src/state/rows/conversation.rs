@@ -389,6 +389,11 @@ impl Conversation {
         self.attributes.contains_key(crate::channels::TELEPHONE_LINE)
     }
 
+    /// Returns whether the conversation is a phone call that an agent placed.
+    pub(crate) fn is_outbound_call(&self) -> bool {
+        self.is_call() && self.attributes.contains_key(crate::channels::DIAL_STATUS)
+    }
+
     pub(crate) fn open(&self) -> bool {
         !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
     }

@@ -10,6 +10,7 @@ use engine::measures::{HANDOFF_REASON, HandoffReason};
 use engine::message_text::text_and_choices;
 use engine::{AppState, Reply};
 use policy::resources::{Flow, Resource};
+use protocol::access::Identity;
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
 use protocol::frames::{Text, web_chat};
 use routing::features::FlowState;
@@ -81,6 +82,21 @@ pub(crate) struct FlowTestArticle {
     confidence: f32,
 }
 
+/// Checks a flow that is about to be tested, and records its use of secrets in the audit log.
+pub(super) async fn check_and_audit(state: &AppState, by: &Identity, flow: &Flow) -> Result<(), Problem> {
+    if let Some((field, why)) = flow.nested_error() {
+        return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
+    }
+    if !flow.secrets.is_empty() {
+        // No saved resource records where the secrets are sent.
+        let names: Vec<_> = flow.secrets.values().cloned().collect();
+        state
+            .audit_change(by, "try_flow_with_secrets", names.join(", "))
+            .await?;
+    }
+    Ok(())
+}
+
 /// Tests one turn of a bot flow.
 ///
 /// No conversation is created, but the flow's HTTP requests are really sent.
@@ -99,16 +115,7 @@ pub(crate) async fn test_flow(
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(trial): JsonBody<FlowTestRequest>,
 ) -> Reply<FlowTestResponse> {
-    if let Some((field, why)) = trial.flow.nested_error() {
-        return Err(Problem::invalid("invalid_value", format!("/flow/{field}"), why));
-    }
-    if !trial.flow.secrets.is_empty() {
-        // No saved resource records where the secrets are sent.
-        let names: Vec<_> = trial.flow.secrets.values().cloned().collect();
-        state
-            .audit_change(&by.within(tenant), "try_flow_with_secrets", names.join(", "))
-            .await?;
-    }
+    check_and_audit(&state, &by.within(tenant), &trial.flow).await?;
     knowledge::catalog::refresh(&state, tenant).await?;
     let mut attributes = attributes_in(trial.attributes);
     if trial.flow_state.is_none() {

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
+use engine::service::records::KeyRange;
 use engine::{AppState, Reply, query};
 use policy::resources::{Flow, Secret, id_of};
 use policy::schema_reader::{self, NoNames, json_tree};
@@ -12,6 +13,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
+
+use crate::bots::recordings::RECORDINGS;
 
 /// A request to validate a flow.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -150,11 +153,22 @@ fn check(mut source: Value) -> (Option<Flow>, Vec<FlowProblem>) {
 async fn check_references(state: &AppState, tenant: TenantId, flow: &Flow) -> Result<Vec<FlowProblem>, Problem> {
     let mut problems = Vec::new();
     let queues = state.query(tenant, query::Queues).await?;
+    let recordings = state.records(tenant).keys(RECORDINGS, KeyRange::all()).await?;
     for (index, step) in flow.steps.iter().enumerate() {
-        let queue = step.handoff.as_ref().and_then(|handoff| handoff.queue);
-        if queue.is_some_and(|queue| queues.iter().all(|known| known.queue != queue)) {
+        for (language, name) in &step.play {
+            if recordings.iter().all(|(known, _)| known != name) {
+                let detail = format!("the recording `{name}` does not exist");
+                problems.push(FlowProblem {
+                    severity: FlowProblemSeverity::Warning,
+                    ..FlowProblem::error(format!("/steps/{index}/play/{language}"), "unknown_recording", detail)
+                });
+            }
+        }
+        if let Some((action, queue)) = step.queue()
+            && queues.iter().all(|known| known.queue != queue)
+        {
             problems.push(FlowProblem::error(
-                format!("/steps/{index}/handoff/queue"),
+                format!("/steps/{index}/{action}/queue"),
                 "unknown_queue",
                 "the queue does not exist",
             ));

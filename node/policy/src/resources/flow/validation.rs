@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use text::template::Template;
 
-use super::{Flow, FlowChoose, FlowHttpRequest, FlowStep};
+use super::{Flow, FlowChoose, FlowHttpRequest, FlowInput, FlowStep};
 use crate::language::pick;
 use crate::mapping::Mapping;
 use crate::resources::redaction_rule::{compiled, wrong};
@@ -34,6 +34,7 @@ impl Flow {
             };
             checker.structure(step);
             checker.contents(step);
+            checker.voice(step);
             checker.problems
         });
         problems.collect()
@@ -60,11 +61,14 @@ impl Flow {
         let Some(step) = self.steps.get(index) else {
             return Vec::new();
         };
-        let is_final = step.handoff.is_some() || step.end.is_some();
+        let is_final =
+            step.handoff.is_some() || step.end.is_some() || step.voicemail.is_some() || step.callback.is_some();
         let options_jump =
             (step.choose.as_ref()).is_some_and(|choose| choose.options.iter().all(|option| option.next.is_some()));
         let falls_through = step.when.is_some() || !(is_final || options_jump || step.next.is_some());
-        let targets = jumps(step).into_iter().filter(|_| !is_final);
+        let targets = jumps(step)
+            .into_iter()
+            .filter(|(field, _)| !is_final || field != "/next");
         let targets = targets.filter_map(|(_, name)| self.step(name));
         targets.chain(falls_through.then_some(index + 1)).collect()
     }
@@ -96,6 +100,10 @@ fn action_count(step: &FlowStep) -> usize {
         !step.branch.is_empty(),
         step.handoff.is_some(),
         step.end.is_some(),
+        step.check_queue.is_some(),
+        step.callback.is_some(),
+        step.voicemail.is_some(),
+        step.send_message.is_some(),
     ];
     actions.into_iter().filter(|is_set| *is_set).count()
 }
@@ -104,6 +112,28 @@ fn action_count(step: &FlowStep) -> usize {
 fn jumps(step: &FlowStep) -> Vec<(String, &String)> {
     let single = [
         ("/next", step.next.as_ref()),
+        (
+            "/input/on_no_input",
+            step.input.as_ref().and_then(|input| input.on_no_input.as_ref()),
+        ),
+        (
+            "/input/on_invalid",
+            step.input.as_ref().and_then(|input| input.on_invalid.as_ref()),
+        ),
+        (
+            "/check_queue/on_closed",
+            step.check_queue.as_ref().and_then(|check| check.on_closed.as_ref()),
+        ),
+        (
+            "/callback/on_failure",
+            step.callback.as_ref().and_then(|callback| callback.on_failure.as_ref()),
+        ),
+        (
+            "/send_message/on_failure",
+            step.send_message
+                .as_ref()
+                .and_then(|message| message.on_failure.as_ref()),
+        ),
         (
             "/choose/on_other",
             step.choose.as_ref().and_then(|choose| choose.on_other.as_ref()),
@@ -165,14 +195,14 @@ impl Checker<'_> {
             );
         }
         if action_count(step) > 1 {
-            let detail = "a step can have at most one of `ask`, `choose`, `article`, `http_request`, `branch`, `handoff` and `end`";
+            let detail = "a step can have at most one action, such as `ask`, `choose`, `branch`, `handoff` or `end`";
             self.report("", "multiple_actions", detail);
         }
-        if (step.ask.is_some() || step.choose.is_some()) && step.say.is_empty() {
+        if (step.ask.is_some() || step.choose.is_some()) && step.say.is_empty() && step.play.is_empty() {
             self.report(
                 "/say",
                 "missing_message",
-                "the question is missing; `ask` and `choose` require `say`",
+                "the question is missing; `ask` and `choose` require `say` or `play`",
             );
         }
         for (field, target) in jumps(step) {
@@ -221,6 +251,88 @@ impl Checker<'_> {
         );
     }
 
+    fn voice(&mut self, step: &FlowStep) {
+        if step.requires_call() && !self.flow.voice {
+            let detail = "this step works only in phone calls; set the flow's `voice` to true";
+            self.report("", "invalid_value", detail);
+        }
+        if step.article.is_some() && self.flow.voice {
+            self.report("/article", "invalid_value", "an IVR flow cannot send articles");
+        }
+        for (language, _) in step.play.iter().filter(|(_, name)| name.is_empty()) {
+            self.report(
+                &child("/play", language),
+                "missing_message",
+                "the recording's name is empty",
+            );
+        }
+        if let Some(input) = &step.input {
+            self.input(step, input);
+        }
+        if let Some(choose) = &step.choose {
+            let mut used = BTreeSet::new();
+            for (index, (option, key)) in choose.options.iter().zip(choose.keys()).enumerate() {
+                let field = format!("/choose/options/{index}/key");
+                if option.key.as_ref().is_some_and(|key| key.len() != 1) || !matches!(key, '0'..='9' | '*' | '#') {
+                    self.report(&field, "invalid_value", "the key must be one digit, `*` or `#`");
+                } else if !used.insert(key) {
+                    self.report(
+                        &field,
+                        "duplicate_option",
+                        format!("an earlier option also has the key {key}"),
+                    );
+                }
+            }
+        }
+        if let Some(callback) = &step.callback {
+            self.expression("/callback/number", callback.number.as_ref(), &[]);
+        }
+        if let Some(message) = &step.send_message {
+            self.message("/send_message/text", &message.text);
+            if message.text.is_empty() {
+                self.report("/send_message/text", "missing_message", "the message is empty");
+            }
+            let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+            if !(message.prefixes.iter()).all(|prefix| prefix.strip_prefix('+').is_some_and(is_digits)) {
+                let detail = "a prefix must be `+` followed by digits, such as +8190";
+                self.report("/send_message/prefixes", "invalid_value", detail);
+            }
+        }
+    }
+
+    fn input(&mut self, step: &FlowStep, input: &FlowInput) {
+        let checks = [
+            (
+                step.ask.is_none() && step.choose.is_none(),
+                "/input",
+                "`input` requires `ask` or `choose`",
+            ),
+            (
+                input.min_digits > input.max_digits,
+                "/input/min_digits",
+                "`min_digits` must not exceed `max_digits`",
+            ),
+            (
+                !matches!(input.terminator.as_str(), "" | "#" | "*"),
+                "/input/terminator",
+                "the terminator must be `#`, `*` or empty",
+            ),
+            (
+                input.sensitive && step.ask.as_ref().is_none_or(|ask| ask.skip_if_known),
+                "/input/sensitive",
+                "`sensitive` requires `ask` without `skip_if_known`",
+            ),
+            (
+                input.sensitive && input.speech,
+                "/input/speech",
+                "sensitive digits cannot be spoken, because the audio would go to the speech provider",
+            ),
+        ];
+        for (_, field, detail) in checks.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
+            self.report(field, "invalid_value", detail);
+        }
+    }
+
     fn choice(&mut self, choose: &FlowChoose) {
         if let Some(name) = &choose.save_to {
             self.attribute("/choose/save_to", name);
@@ -249,10 +361,14 @@ impl Checker<'_> {
     }
 
     fn request(&mut self, request: &FlowHttpRequest) {
-        self.expression("/http_request/url", Some(&request.url), &["secrets"]);
-        self.expression("/http_request/body", request.body.as_ref(), &["secrets"]);
+        self.expression("/http_request/url", Some(&request.url), &["secrets", "sensitive"]);
+        self.expression("/http_request/body", request.body.as_ref(), &["secrets", "sensitive"]);
         for (name, source) in &request.headers {
-            self.expression(&child("/http_request/headers", name), Some(source), &["secrets"]);
+            self.expression(
+                &child("/http_request/headers", name),
+                Some(source),
+                &["secrets", "sensitive"],
+            );
         }
         self.assignments("/http_request/set", &request.set, &["answer"]);
     }
@@ -298,7 +414,7 @@ mod tests {
     use crate::resources::Resource;
 
     fn flow(steps: Value) -> Flow {
-        serde_json::from_value(json!({ "steps": steps })).unwrap()
+        serde_json::from_value(json!({ "voice": true, "steps": steps })).unwrap()
     }
 
     #[test]
@@ -327,6 +443,26 @@ mod tests {
             ),
             (json!({"ask": {"save_to": "x"}}), "/say", "question is missing"),
             (json!({"end": {}, "handoff": {}}), "", "at most one"),
+            (
+                json!({"callback": {"on_failure": "strat"}}),
+                "/callback/on_failure",
+                "`start`",
+            ),
+            (
+                json!({"set": {"pin": "sensitive.pin"}}),
+                "/set/pin",
+                "unknown variable `sensitive`",
+            ),
+            (
+                json!({"play": {"en": "pin"}, "ask": {"save_to": "pin"}, "input": {"sensitive": true, "speech": true}}),
+                "/input/speech",
+                "cannot be spoken",
+            ),
+            (
+                json!({"play": {"en": "menu"}, "choose": {"options": [{"value": "a"}, {"value": "b", "key": "1"}]}}),
+                "/choose/options/1/key",
+                "also has the key 1",
+            ),
             (json!({"set": {"tag.vip": "true"}}), "/set/tag.vip", "cannot be set"),
             (
                 json!({"set": {"key": "secrets.token"}}),
@@ -338,6 +474,14 @@ mod tests {
             assert_eq!(path, format!("steps/1{field}"));
             assert!(message.starts_with("step 2: ") && message.contains(detail), "{message}");
         }
+    }
+
+    #[test]
+    fn only_a_voice_flow_can_use_the_steps_for_calls() {
+        let mut flow = flow(json!([{"voicemail": {}}]));
+        assert_eq!(flow.problems(), []);
+        flow.voice = false;
+        assert!(flow.problems()[0].detail.contains("only in phone calls"));
     }
 
     #[test]

@@ -99,7 +99,7 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
 
 /** Invites a colleague who is online to a consultation or a conference. */
 export function InviteDialog({
-  conversation: { conversation, epoch, assignee },
+  conversation: { conversation, epoch, assignee, channel },
   kind,
   onClose,
 }: ConversationDialogProps & { kind: Schemas["InviteRole"] }) {
@@ -114,7 +114,7 @@ export function InviteDialog({
   return (
     <ChoiceDialog
       title={t(`conversation.action.${kind}`)}
-      description={t(`conversation.invite.${kind}`)}
+      description={t(`${channel === "voice" ? "calls" : "conversation"}.invite.${kind}`)}
       choices={choices}
       onClose={onClose}
     />

@@ -6,8 +6,8 @@ import { ErrorBoundary, ErrorState, formatDay, SkeletonRows } from "@/ui";
 import { useChannelAccounts, useForeignLanguage } from "../queries";
 import { ChatEvent } from "./chat";
 import { describeEvent, hasFailed } from "./events";
-import { Message, Time } from "./Message";
-import { authorOf, buildRows, foldEvents, type Row, receiptOf, toneOf } from "./rows";
+import { AudioNote, Message, Time } from "./Message";
+import { audioNote, authorOf, buildRows, foldEvents, type Row, receiptOf, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
 
 /** Only the latest rows are translated, because each one costs a request to the model. */
@@ -60,7 +60,14 @@ const Entry = memo(function Entry({ customer, channel, receipt, translates, show
           className={styles.event}
           data-failed={(content.kind === "automation" && content.results.some(hasFailed)) || undefined}
         >
-          {describeEvent(content, names)} · <Time at={at_ms} />
+          {content.kind === "note" ? (
+            <Suspense>
+              <AudioNote entry={row.entry} event={audioNote(row.entry, "event")} />
+            </Suspense>
+          ) : (
+            describeEvent(content, names)
+          )}{" "}
+          · <Time at={at_ms} />
         </p>
       )}
     </>

@@ -16,7 +16,7 @@ import {
   useNames,
   useSession,
 } from "@/data";
-import { loadCatalog, t } from "@/i18n";
+import { loadCatalog, t, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/shell/lazyPage";
 import {
   Avatar,
@@ -48,6 +48,8 @@ const EmailCard = lazyPage(
   async () => (await Promise.all([import("./email/EmailCard"), loadCatalog("email")]))[0],
   "EmailCard",
 );
+
+export const AudioNote = lazyPage(() => withCatalogs(import("./AudioNote"), "audio"), "AudioNote");
 
 /** How long a reply can wait for its channel before it is marked as delayed. */
 const SENDING_MAX_MS = 30_000;
@@ -284,6 +286,11 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
       ) : (
         plain
       )}
+      {row.transcripts?.map((entry) => (
+        <Suspense key={entry.seq}>
+          <AudioNote entry={entry} />
+        </Suspense>
+      ))}
     </Bubble>
   );
 }

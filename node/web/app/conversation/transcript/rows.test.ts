@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
-import { buildRows, foldEvents, receiptOf } from "./rows";
+import { authorOf, buildRows, foldEvents, receiptOf } from "./rows";
 
 type Content = Schemas["EntryContent"];
 const body = { text: "Hello" };
@@ -53,4 +53,26 @@ test("notes and failed messages never look delivered", () => {
     "queued",
   ]);
   expect(result[0]?.failures?.[0]?.why).toBe("bounced");
+});
+
+test("only kaiwa's own notes become a transcript or an event", () => {
+  const author = { role: "customer" } as const;
+  const audio = { kind: "file", author, file: "f", name: "a.wav", media_type: "audio/wav", bytes: 9 } as Content;
+  const transcript = {
+    kind: "note",
+    api_key: "voice",
+    body: { ...body, media_type: "text/plain; transcript-of=1" },
+  } as const;
+  const event = {
+    kind: "note",
+    api_key: "voice",
+    body: { ...body, media_type: "text/plain; event=recording_accepted" },
+  } as const;
+  const forged = [
+    { ...transcript, api_key: undefined, agent: "mia" },
+    { ...event, api_key: "crm" },
+  ];
+  const result = rows(...[audio, transcript, event, ...forged].map((content): [number, Content] => [0, content]));
+  expect(result[0]?.transcripts?.map(({ seq }) => seq)).toEqual([2]);
+  expect(result.map(({ entry }) => authorOf(entry)?.role)).toEqual(["customer", undefined, "agent", "supervisor"]);
 });

@@ -15,6 +15,8 @@ export interface Row {
   previousSubject?: string;
   /** The entries of an email's attachments and original, or of a chat message's media. */
   files?: TranscriptEntry[];
+  /** The notes that transcribe the audio of this message. */
+  transcripts?: TranscriptEntry[];
   /** The latest redaction of an email's headers and files: its own sequence number, and that of the email entry. */
   redaction?: { seq: number; of: number };
   /** The reasons why delivery failed. An email can have one for each recipient. */
@@ -40,13 +42,17 @@ export const anchorOf = ({ entry }: Row) => `${entry.conversation}-${entry.seq}`
 export const fileEntryOf = ({ files }: Row, file?: string | null) =>
   files?.find(({ content }) => content.kind === "file" && content.file === file);
 
+/** Returns a parameter of a note that the server wrote about audio. See `node/protocol/src/audio_notes.rs`. */
+export const audioNote = ({ content }: TranscriptEntry, name: "event" | "transcript-of") =>
+  content.kind === "note" && content.api_key === "voice" ? content.body.media_type?.split(`; ${name}=`)[1] : undefined;
+
 /** Returns the author of a message, note, whisper or file, or `undefined` for an event. */
 export function authorOf(entry: TranscriptEntry): Schemas["Party"] | undefined {
   const { content } = entry;
   if (isEcho(entry)) return { role: "system" };
   if (content.kind === "message" || content.kind === "file") return content.author;
   if (content.kind === "whisper") return { role: "agent", agent: content.agent };
-  if (content.kind !== "note") return undefined;
+  if (content.kind !== "note" || audioNote(entry, "event")) return undefined;
   return content.agent ? { role: "agent", agent: content.agent } : { role: "supervisor", api_key: content.api_key };
 }
 
@@ -114,7 +120,10 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   for (const entry of entries) {
     const { content } = entry;
     const target = "of" in content ? bySeq.get(content.of ?? 0) : content.kind === "file" && byFile.get(content.file);
-    if (content.kind === "channel_event") {
+    const spoken = bySeq.get(Number(audioNote(entry, "transcript-of")));
+    if (spoken && !spoken.email) {
+      spoken.transcripts = [...(spoken.transcripts ?? []), entry];
+    } else if (content.kind === "channel_event") {
       const row = foldChannelEvent(content, bySeq) ?? addRow(entry);
       if (isEcho(entry)) Object.assign(row, { details: content, quoted: bySeq.get(content.target ?? 0) });
       if (authorOf(row.entry)) for (const file of content.files) byFile.set(file, row);
@@ -160,6 +169,7 @@ const PROMINENT = [
   "channel_changed",
   "channel_event",
   "download_failed",
+  "note",
 ];
 const isRoutine = (row?: Row) =>
   row &&

@@ -68,7 +68,7 @@ export function BotMenu({ entry, children }: { entry: BotEntry; children?: React
               {t("bots.profile")}
             </MenuItem>
           )}
-          {type === "flow" && (
+          {(type === "flow" || type === "ivr") && (
             <MenuItem icon={Copy} href={`${base}/new?${new URLSearchParams({ copy: name })}`}>
               {t("settings.duplicate")}
             </MenuItem>
@@ -82,11 +82,11 @@ export function BotMenu({ entry, children }: { entry: BotEntry; children?: React
       {isDeleting && (
         <DeleteDialog
           title={t("settings.delete", { name })}
-          target={bot && { kind: "bot", name }}
+          target={bot ? { kind: "bot", name } : entry.flow && { kind: "flow", name }}
           onDelete={() => deleteBot(entry).then(() => navigate({ href: base, ignoreBlocker: true }))}
           onClose={() => setDeleting(false)}
         >
-          {t(bot ? "bots.delete.hint" : "bots.delete.draft")}
+          {t(type === "ivr" ? "ivr.delete.hint" : bot ? "bots.delete.hint" : "bots.delete.draft")}
         </DeleteDialog>
       )}
     </>

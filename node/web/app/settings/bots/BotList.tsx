@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { Plus, Sparkles, Webhook, Workflow } from "lucide-react";
+import { Phone, Plus, Sparkles, Webhook, Workflow } from "lucide-react";
 import { api, unwrap, useCan, useNames } from "@/data";
 import { t } from "@/i18n";
 import type { ReportQuery, Summary } from "@/reports/model";
@@ -21,7 +21,7 @@ import { Gallery } from "./NewBot";
 import type { BotEntry } from "./queries";
 import { ToneIcon } from "./ToneIcon";
 
-const ICONS = { flow: Workflow, ai: Sparkles, webhook: Webhook };
+const ICONS = { flow: Workflow, ai: Sparkles, webhook: Webhook, ivr: Phone };
 const METRICS = ["bot_conversations", "bot_resolution_rate", "bot_handoff_rate"] as const;
 
 export const aiAgentPath = ({ name, bot }: BotEntry) =>

@@ -22,12 +22,12 @@ function Page() {
     );
   }
   const named = (parameter: string) => entries.find(({ name }) => name === search.get(parameter));
-  if (!segments.length) return <BotList entries={entries} />;
+  if (!segments.length) return <BotList entries={entries.filter(({ type }) => type !== "ivr")} />;
   if (segments[0] === "new") {
     return (named("copy")?.type ?? search.get("type")) === "webhook" ? <WebhookEditor /> : <NewBot entries={entries} />;
   }
   const entry = named("name");
-  if (!entry) return <NotFoundPage />;
+  if (!entry || entry.type === "ivr") return <NotFoundPage />;
   if (entry.type === "ai") return <Navigate to="." href={aiAgentPath(entry)} replace />;
   return entry.type === "flow" ? <Builder entry={entry} /> : <WebhookEditor name={entry.name} />;
 }

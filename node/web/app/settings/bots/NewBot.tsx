@@ -20,7 +20,7 @@ import { keepLanguages, renameStep } from "./flow/edits";
 import { type Flow, toGraph } from "./flow/model";
 import { BOT_DEFAULTS, type BotEntry, draftOf, revisionOf, saveDraft } from "./queries";
 
-const NAME_MAX_BYTES = 64;
+export const NAME_MAX_BYTES = 64;
 const TEMPLATES = [
   ["answers", BookOpen],
   ["opening-hours", Moon],
@@ -62,7 +62,7 @@ export function Gallery() {
 }
 
 /** Names a template's steps in the user's language. */
-function translateNames(template: Flow): Flow {
+export function translateNames(template: Flow): Flow {
   return template.steps.reduce((flow, { name }) => {
     const key = `bots.template.step.${name}`;
     return isMessageKey(key) ? renameStep(flow, name, t(key)) : flow;

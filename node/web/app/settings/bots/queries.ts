@@ -3,23 +3,28 @@ import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useDirectory } from "@/data";
 import { type Item, inWorkspace, useResourceList } from "../kit";
 import { type Flow, toGraph } from "./flow/model";
+import { type Route, routesOf } from "./ivr/routes";
 
 /** What the builder edits, and stores as a draft. */
 export type Draft = {
   bot: Schemas["Bot"];
   flow: Flow;
+  /** The phone numbers that an IVR answers. An IVR has no bot, so only `bot.flow` applies to it. */
+  routes?: Route[];
   /** The `revisionOf` the bot when the draft was started. */
   revision: string;
 };
 
-/** Everything that is stored under a bot's name. */
+/** Everything that is stored under the name of a bot or an IVR. */
 export interface BotEntry {
   name: string;
-  type: "flow" | "ai" | "webhook";
+  type: "flow" | "ai" | "webhook" | "ivr";
   status: "draft" | "live" | "paused" | "idle";
   bot?: Item<"bot">;
   flow?: Item<"flow">;
-  /** The content is a `Draft` only for a flow bot. */
+  /** The phone numbers that a published IVR answers. */
+  routes?: Route[];
+  /** The content is a `Draft` only for a flow bot or an IVR. */
   draft?: { version: number; content: object };
   /** The ID of the agent that the bot acts as. */
   agent?: string;
@@ -35,8 +40,8 @@ export const BOT_DEFAULTS = {
 };
 
 /** Identifies the published configuration. Pausing a bot does not change it. */
-export const revisionOf = ({ bot, flow }: Pick<BotEntry, "bot" | "flow">) =>
-  JSON.stringify([flow?.version, { ...bot?.resource, enabled: undefined }]);
+export const revisionOf = ({ bot, flow, routes = [] }: Pick<BotEntry, "bot" | "flow" | "routes">) =>
+  JSON.stringify([flow?.version, { ...bot?.resource, enabled: undefined }, ...routes]);
 
 const DRAFT = "/v1/admin/tenants/{tenant}/bot-drafts/{name}";
 
@@ -49,19 +54,32 @@ export const deleteDraft = (name: string) => unwrap(api.DELETE(DRAFT, inWorkspac
 export const fetchDrafts = async () =>
   (await unwrap(api.GET("/v1/admin/tenants/{tenant}/bot-drafts", inWorkspace()))).drafts;
 
-/** Returns the bots by name. A draft, or a flow that no bot follows, counts as an unpublished bot. */
+/** Returns the bots and IVRs by name. A draft, or a flow that no bot follows, counts as an unpublished bot. */
 export function useBots() {
   const bots = useResourceList("bot");
   const flows = useResourceList("flow");
   const drafts = useQuery({ queryKey: [...keys.settings, "bot-drafts"], queryFn: fetchDrafts, staleTime: 0 });
   const agents = useDirectory().data?.agents;
-  const queries = [bots, flows, drafts];
+  const lines = useResourceList("voice_line");
+  const queries = [bots, flows, drafts, lines];
 
   function entryOf(name: string): BotEntry {
     const bot = bots.data?.find((item) => item.name === name);
     const draft = drafts.data?.find((item) => item.name === name);
     const flow = flows.data?.find((item) => item.name === (bot ? bot.resource.flow : name));
     const agent = agents?.find((item) => item.bot && item.name === name);
+    if (!bot && (flow?.resource.voice || (draft && "routes" in draft.content))) {
+      const routes = routesOf(name, lines.data ?? []);
+      return {
+        name,
+        type: "ivr",
+        status: routes.length ? "live" : flow ? "idle" : "draft",
+        flow,
+        draft,
+        routes,
+        sharedWith: [],
+      };
+    }
     if (!bot) {
       const type = !draft || "flow" in draft.content ? "flow" : "ai";
       return { name, type, status: "draft", flow, draft, sharedWith: [] };
@@ -83,7 +101,7 @@ export function useBots() {
   }
 
   const unused = flows.data?.filter(({ name }) => !bots.data?.some(({ resource }) => resource.flow === name));
-  const items = bots.data && drafts.data && unused && [...bots.data, ...drafts.data, ...unused];
+  const items = bots.data && drafts.data && lines.data && unused && [...bots.data, ...drafts.data, ...unused];
   return {
     data: items && [...new Set(items.map(({ name }) => name))].sort((a, b) => a.localeCompare(b)).map(entryOf),
     /** False while `data` comes from the cache. */
@@ -99,6 +117,7 @@ export function draftOf(entry: BotEntry): Draft {
   return {
     bot: entry.bot?.resource ?? { ...BOT_DEFAULTS, flow: entry.name },
     flow: toGraph(entry.flow?.resource ?? { steps: [] }),
+    routes: entry.routes,
     revision: revisionOf(entry),
   };
 }

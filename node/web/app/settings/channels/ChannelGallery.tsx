@@ -17,6 +17,7 @@ import {
 import { HealthBadge } from "../messaging/Health";
 import { serviceText } from "../messaging/labels";
 import { accountPath, useAccounts, useServices } from "../messaging/queries";
+import { LineBadge } from "../phone/Health";
 import styles from "./ChannelGallery.module.css";
 
 const BUILT_IN = [
@@ -59,7 +60,12 @@ export function ChannelGallery() {
         ),
       };
     }),
-    ...lines.map(({ name }) => ({ name, channel: "voice", href: editPath("/settings/phone-lines", name), status })),
+    ...lines.map(({ name }) => ({
+      name,
+      channel: "voice",
+      href: editPath("/settings/phone-lines", name),
+      status: <LineBadge name={name} />,
+    })),
   ];
   const tiles = [
     ...BUILT_IN.map(([channel, href]) => ({

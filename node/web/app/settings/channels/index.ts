@@ -1,3 +1,2 @@
 export * from "./CallsPage";
 export * from "./ChannelsPage";
-export * from "./PhoneLinesPage";

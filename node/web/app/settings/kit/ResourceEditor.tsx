@@ -50,6 +50,8 @@ export interface ResourceEditorProps<K extends Kind> {
   describe?: Describe<Resource<K>>;
   /** Opens a created resource instead of the list. */
   stayOnCreate?: boolean;
+  /** Returns another page to open after a resource is created, such as the next step of a wizard. */
+  createdPath?: (name: string, value: Resource<K>) => string;
   /** Content beside the form. */
   aside?: (props: EditorProps<K>) => ReactNode;
   /** Content below the form. */
@@ -107,9 +109,11 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
       await props.afterSave?.(name, resource);
       return true;
     },
-    onSaved() {
-      if (!saved)
-        void navigate({ href: props.stayOnCreate ? editPath(base, createdName.current) : base, replace: true });
+    onSaved({ resource }) {
+      if (saved) return;
+      const name = createdName.current;
+      const href = props.createdPath?.(name, resource) ?? (props.stayOnCreate ? editPath(base, name) : base);
+      void navigate({ href, replace: true });
     },
   });
 

@@ -55,6 +55,7 @@ const REFERENCES = {
     ai_agent: (it) => it.ai_agent,
     queue: (it) => [it.handoff_queue, ...(it.queues ?? [])],
   },
+  call_campaign: { voice_line: (it) => it.line, queue: (it) => it.queue },
   campaign: { channel: (it) => it.account, customer_field: (it) => it.consent_field, queue: (it) => it.queue },
   canned_response: inQueues,
   channel: {
@@ -69,7 +70,14 @@ const REFERENCES = {
     ],
   },
   disposition: inQueues,
-  flow: { ...secretMap, queue: (it) => it.steps.map((step) => step.handoff?.queue) },
+  flow: {
+    ...secretMap,
+    channel: (it) => it.steps.map((step) => step.send_message?.account),
+    queue: (it) =>
+      it.steps.map(
+        (step) => (step.handoff ?? step.check_queue ?? step.callback ?? step.voicemail ?? step.send_message)?.queue,
+      ),
+  },
   help_center: { widget: (it) => it.widget },
   integration: secretMap,
   llm_provider: { secret: (it) => it.key },
@@ -81,7 +89,13 @@ const REFERENCES = {
   stream: { secret: (it) => [it.secret, it.client_key] },
   survey: { ...inQueues, campaign: (it) => it.delayed?.campaign },
   team: inQueues,
-  voice_line: { ...oneSecret, llm_provider: (it) => it.transcribe_with },
+  transcription_rule: { llm_provider: (it) => it.provider },
+  voice_line: {
+    ...oneSecret,
+    flow: ({ ivr }) => [ivr?.flow, ...Object.values(ivr?.numbers ?? {})],
+    llm_provider: (it) => [it.transcribe_with, it.speak_with],
+    queue: (it) => [it.voicemail?.queue, ...(it.outbound?.queues ?? []).map(({ queue }) => queue)],
+  },
   webhook: { secret: (it) => it.secrets },
   webrtc: oneSecret,
   widget: {

@@ -18,7 +18,7 @@ import styles from "./Privacy.module.css";
 
 type Rule = Schemas["RetentionRule"];
 
-const BUILT_IN_CHANNELS = ["web_chat", "email", "voice", "sms"];
+const BUILT_IN_CHANNELS = ["web_chat", "email", "voice", "voicemail", "sms"];
 
 const isDefault = ({ queues, channels }: Rule) => !queues?.length && !channels?.length;
 

@@ -22,6 +22,7 @@ const PAGE_OF_KIND: Record<string, string> = {
   redaction_rule: "redaction",
   retention_rule: "retention",
   secret: "credentials",
+  transcription_rule: "transcription",
   voice_line: "phone-lines",
   webrtc: "calls",
 };

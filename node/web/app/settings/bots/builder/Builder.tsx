@@ -21,6 +21,7 @@ import {
 import { Actions, isConflict, refreshSettings, useAction, useCanWrite, usePageLocation } from "../../kit";
 import { BotMenu, StatusBadge } from "../BotActions";
 import { Inspector } from "../inspector/Inspector";
+import { CallPreview } from "../ivr/CallPreview";
 import { type BotEntry, deleteDraft, draftOf, useBots } from "../queries";
 import styles from "./Builder.module.css";
 import { Canvas } from "./Canvas";
@@ -93,6 +94,7 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
     void run(() => autosave.consume(reset), { question });
   }
 
+  const isIvr = entry.type === "ivr";
   const saveState = autosave.error ? "bots.notSaved" : autosave.isDirty ? "bots.saving" : "bots.saved";
   return (
     <div data-full-width className={styles.builder}>
@@ -113,7 +115,7 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
         {canEdit ? (
           <Button
             variant="primary"
-            isDisabled={entry.status === "live" && !autosave.hasDraft}
+            isDisabled={(isIvr ? entry.status !== "draft" : entry.status === "live") && !autosave.hasDraft}
             isPending={publishing.isPending}
             onPress={publish}
           >
@@ -136,14 +138,14 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
           <TabList aria-label={entry.name} className={styles.tabs}>
             <Tab id="edit">{t("common.edit")}</Tab>
             <Tab id="test" isDisabled={!canEdit}>
-              {t("bots.test")}
+              {t(isIvr ? "ivr.preview" : "bots.test")}
             </Tab>
           </TabList>
           <TabPanel id="edit" className={styles.panel}>
             <Inspector entry={entry} problems={problems} />
           </TabPanel>
           <TabPanel id="test" shouldForceMount className={styles.panel}>
-            <TestChat blockers={blockers} />
+            {isIvr ? <CallPreview blockers={blockers} /> : <TestChat blockers={blockers} />}
           </TabPanel>
         </Tabs>
       </div>
@@ -164,7 +166,7 @@ function Session(props: WorkspaceProps) {
   );
 }
 
-/** The page that edits, tests and publishes a flow bot. */
+/** The page that edits, tests and publishes a flow bot or an IVR. */
 export function Builder({ entry }: { entry: BotEntry }) {
   const [reloads, setReloads] = useState(0);
   // Reading the cache here ensures that a reload renders with the refetched draft, even before the parent does.

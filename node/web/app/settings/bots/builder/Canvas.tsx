@@ -48,7 +48,7 @@ export function Canvas({ problems }: { problems: Problem[] }) {
       data: { step, links, problem: problem?.detail, isWarning: problem?.isWarning },
       selected: tab === "edit" && id === selected && !selectedPort,
       draggable: canEdit && id !== START,
-      ariaLabel: step ? stepTitle(step) : t("bots.start"),
+      ariaLabel: step ? stepTitle(step, flow.voice) : t("bots.start"),
       domAttributes: {
         "aria-roledescription": t("bots.step"),
         "aria-current": tab === "test" && trail.at(-1) === id ? "step" : undefined,

@@ -12,7 +12,7 @@ function useDescribeFlow(): Describe<Schemas["Flow"]> {
   const describe = useDescribe();
   return (resource) => {
     const flow = toGraph(resource);
-    const titleOf = (name = "") => stepTitle(findStep(flow, name) ?? { name });
+    const titleOf = (name = "") => stepTitle(findStep(flow, name) ?? { name }, flow.voice);
     const steps = flow.steps.flatMap((step) => {
       const { name: _name, position: _position, branch, ...settings } = retarget(step, () => UNCONNECTED);
       const lines = [
@@ -21,7 +21,7 @@ function useDescribeFlow(): Describe<Schemas["Flow"]> {
           (output) => [`${outputLabel(step, output, language)} →`, titleOf(output.target)] as const,
         ),
       ];
-      return lines.map(([label, text]): [string, string] => [`${stepTitle(step)} › ${label}`, text]);
+      return lines.map(([label, text]): [string, string] => [`${titleOf(step.name)} › ${label}`, text]);
     });
     return [[t("bots.firstStep"), titleOf(flow.steps[0]?.name)], ...steps, ...describe({ secrets: flow.secrets })];
   };

@@ -5,27 +5,27 @@ import { Button } from "react-aria-components";
 import { t } from "@/i18n";
 import { Menu, MenuItem, MenuSeparator, MenuTrigger, SubmenuTrigger } from "@/ui";
 import { connect } from "../flow/edits";
-import { KINDS, stepTitle } from "../flow/labels";
+import { kindIcon, kindsFor, stepTitle, term } from "../flow/labels";
 import type { Link } from "../flow/layout";
-import { findStep, kindOf, type Port, START, STEPS_MAX, type StepKind, UNCONNECTED } from "../flow/model";
+import { findStep, kindOf, type Port, START, STEPS_MAX, UNCONNECTED } from "../flow/model";
 import { ToneIcon } from "../ToneIcon";
 import styles from "./Canvas.module.css";
-import { useEditor, useEditorSlice } from "./store";
+import { useEditor, useEditorSlice, useIsVoice } from "./store";
 
 function Items({ port, isConnected }: { port: Port; isConnected: boolean }) {
   const { draft, add, editFlow } = useEditor();
-  const { steps } = draft.flow;
+  const { steps, voice } = draft.flow;
   const connectTo = (target: string) => editFlow((flow) => connect(flow, port, target));
   return (
     <>
-      {(Object.keys(KINDS) as StepKind[]).map((kind) => (
+      {kindsFor(voice).map((kind) => (
         <MenuItem
           key={kind}
-          leading={<ToneIcon {...KINDS[kind]} />}
+          leading={<ToneIcon {...kindIcon(kind, voice)} />}
           isDisabled={steps.length >= STEPS_MAX}
           onAction={() => add(port, kind)}
         >
-          {t(`bots.kind.${kind}`)}
+          {term(`bots.kind.${kind}`, voice)}
         </MenuItem>
       ))}
       <MenuSeparator />
@@ -35,8 +35,8 @@ function Items({ port, isConnected }: { port: Port; isConnected: boolean }) {
         </MenuItem>
         <Menu>
           {steps.map((step) => (
-            <MenuItem key={step.name} icon={KINDS[kindOf(step)].icon} onAction={() => connectTo(step.name)}>
-              {stepTitle(step)}
+            <MenuItem key={step.name} icon={kindIcon(kindOf(step), voice).icon} onAction={() => connectTo(step.name)}>
+              {stepTitle(step, voice)}
             </MenuItem>
           ))}
         </Menu>
@@ -58,9 +58,10 @@ function keepInMenu(event: SyntheticEvent) {
 /** The button below an output, which adds a step there or connects it to an existing one. */
 export function OutputButton({ step, link, label }: { step: string; link: Link; label: string }) {
   const canEdit = useEditorSlice((editor) => editor.canEdit);
-  const title = useEditorSlice(({ draft }) => stepTitle(findStep(draft.flow, link.target) ?? { name: "" }));
+  const voice = useIsVoice();
+  const title = useEditorSlice(({ draft }) => stepTitle(findStep(draft.flow, link.target) ?? { name: "" }, voice));
   const handsOff = link.isOptional && !link.target;
-  const target = title || t(handsOff ? "bots.default.handoff" : "bots.unconnected");
+  const target = title || term(handsOff ? "bots.default.handoff" : "bots.unconnected", voice);
   const hasLine = link.target && !link.isLoop;
   const Icon = link.isLoop ? CornerLeftUp : handsOff ? Headset : Plus;
   if (hasLine && !canEdit) return null;

@@ -6,13 +6,14 @@ import { sequence } from "@/conversation/transcript/Markdown";
 import { useNames } from "@/data";
 import { t } from "@/i18n";
 import { channelLabel } from "@/ui";
-import { KINDS, outputLabel, stepSummary, stepTitle } from "../flow/labels";
+import { kindIcon, outputLabel, stepSummary, stepTitle } from "../flow/labels";
 import type { Link } from "../flow/layout";
 import { kindOf, type Step } from "../flow/model";
+import { routeLabel } from "../ivr/routes";
 import { ToneIcon } from "../ToneIcon";
 import styles from "./Canvas.module.css";
 import { OutputButton } from "./OutputButton";
-import { useEditorSlice } from "./store";
+import { useEditorSlice, useIsVoice } from "./store";
 
 /** The start has no `step`. */
 export type StepNode = Node<{ step?: Step; links: Link[]; problem?: string; isWarning?: boolean }, "step">;
@@ -26,6 +27,8 @@ function markVariables(text: string) {
 function StartSummary() {
   const { queues = [], channels = [] } = useEditorSlice(({ draft }) => draft.bot);
   const { queueName } = useNames();
+  const routes = useEditorSlice(({ draft }) => draft.routes);
+  if (routes) return t("ivr.start.summary", { count: routes.length, numbers: routes.map(routeLabel).join(", ") });
   if (!queues.length) return t("bots.start.assigned");
   return t("bots.start.summary", {
     queues: queues.map((queue) => queueName(queue)).join(", "),
@@ -41,6 +44,7 @@ function Destination({ handoff: { agent, queue } }: { handoff: NonNullable<Step[
 
 function Card({ id, data: { step, links, problem, isWarning }, isConnectable }: NodeProps<StepNode>) {
   const language = useEditorSlice((editor) => editor.language);
+  const voice = useIsVoice();
   const updateInternals = useUpdateNodeInternals();
   const pointers = links.map(({ pointer }) => pointer).join();
   // React Flow measures the handles only when it is told that they changed.
@@ -48,17 +52,22 @@ function Card({ id, data: { step, links, problem, isWarning }, isConnectable }: 
     if (pointers) updateInternals(id);
   }, [id, pointers, updateInternals]);
 
-  const { icon, tone } = step ? KINDS[kindOf(step)] : ({ icon: Play, tone: "neutral" } as const);
+  const { icon, tone } = step ? kindIcon(kindOf(step), voice) : ({ icon: Play, tone: "neutral" } as const);
+  const destination = step?.handoff ?? step?.check_queue ?? step?.callback ?? step?.voicemail;
   const ProblemIcon = isWarning ? TriangleAlert : CircleAlert;
   return (
     <div data-problem={problem && (isWarning ? "warning" : "error")} className={styles.card}>
       {step && <Handle type="target" position={Position.Top} isConnectableStart={false} className={styles.input} />}
       <div className={styles.title}>
         <ToneIcon icon={icon} tone={tone}>
-          <span className="truncate">{step ? stepTitle(step) : t("bots.start")}</span>
+          <span className="truncate">{step ? stepTitle(step, voice) : t("bots.start")}</span>
         </ToneIcon>
-        {step?.ask && <span className={styles.chip}>{step.ask.save_to}</span>}
-        {step?.handoff && <Destination handoff={step.handoff} />}
+        {step?.ask && (
+          <span className={styles.chip}>
+            {voice && step.input?.sensitive ? t("ivr.sensitive.short") : step.ask.save_to}
+          </span>
+        )}
+        {destination && <Destination handoff={destination} />}
         {problem && (
           <span
             role="img"
@@ -72,7 +81,7 @@ function Card({ id, data: { step, links, problem, isWarning }, isConnectable }: 
         )}
       </div>
       <p dir="auto" className={styles.summary}>
-        {step ? markVariables(stepSummary(step, language)) : <StartSummary />}
+        {step ? markVariables(stepSummary(step, language, voice)) : <StartSummary />}
       </p>
       <div className={styles.outputs}>
         {links.map((link) => {

@@ -5,25 +5,14 @@ import { useEffect, useRef, useState } from "react";
 import { Markdown, PlainText } from "@/conversation/transcript/Markdown";
 import { api, errorMessage, unwrap } from "@/data";
 import { t } from "@/i18n";
-import {
-  Banner,
-  Button,
-  Checkbox,
-  EmptyState,
-  Form,
-  IconButton,
-  Properties,
-  Property,
-  TextField,
-  useIsPhone,
-} from "@/ui";
-import { Actions, Advanced, inWorkspace } from "../../kit";
+import { Banner, Button, Checkbox, EmptyState, Form, IconButton, TextField } from "@/ui";
+import { Actions, inWorkspace } from "../../kit";
 import { Bubble, type Sender } from "../Bubble";
-import { stepTitle } from "../flow/labels";
-import { type Flow, findStep, toResource, variablesOf } from "../flow/model";
+import { type Flow, findStep, toResource } from "../flow/model";
 import type { Problem } from "./problems";
 import { useEditor } from "./store";
 import styles from "./TestChat.module.css";
+import { Blocked, Variables } from "./testParts";
 
 interface Chat {
   flow: Flow;
@@ -57,30 +46,9 @@ async function takeTurn(
   return { flow, messages, last, trail: [...(chat?.trail ?? []), ...visited] };
 }
 
-function Variables({ chat: { flow, last } }: { chat: Chat }) {
-  const isPhone = useIsPhone();
-  const rows = variablesOf(flow).flatMap((name) => {
-    const value = last.attributes[`staff.${name}`] ?? last.attributes[name];
-    return value === undefined ? (
-      []
-    ) : (
-      <Property key={name} label={name}>
-        {String(value)}
-      </Property>
-    );
-  });
-  return (
-    rows.length > 0 && (
-      <Advanced title={t("bots.variables")} defaultOpen={!isPhone}>
-        <Properties>{rows}</Properties>
-      </Advanced>
-    )
-  );
-}
-
 /** Runs the draft on the server, with the user as the customer. */
 export function TestChat({ blockers }: { blockers: Problem[] }) {
-  const { draft, language, set, select } = useEditor();
+  const { draft, language, set } = useEditor();
   const { flow } = draft;
   const [stored, setChat] = useState<Chat>();
   const [input, setInput] = useState("");
@@ -112,14 +80,7 @@ export function TestChat({ blockers }: { blockers: Problem[] }) {
   }
 
   const [broken] = blockers.flatMap(({ step }) => findStep(flow, step) ?? []);
-  if (broken) {
-    const fix = (
-      <Button onPress={() => select(broken.name, "inspector")}>
-        {t("bots.test.fix", { step: stepTitle(broken) })}
-      </Button>
-    );
-    return <EmptyState icon={MessagesSquare} title={t("bots.test.blocked")} action={fix} />;
-  }
+  if (broken) return <Blocked step={broken} />;
   return (
     <>
       <div className={styles.options}>
@@ -146,7 +107,7 @@ export function TestChat({ blockers }: { blockers: Problem[] }) {
       </div>
       <div className={styles.footer}>
         {turn.error && <Banner tone="danger">{errorMessage(turn.error)}</Banner>}
-        {chat && <Variables chat={chat} />}
+        {chat && <Variables attributes={chat.last.attributes} />}
         <Form className={styles.composer} onSubmit={() => (input || !chat?.last.flow_state) && send(input)}>
           <TextField
             inputRef={field}

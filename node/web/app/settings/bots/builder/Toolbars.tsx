@@ -82,7 +82,7 @@ function ProblemMenu({ problems }: { problems: Problem[] }) {
             description={detail}
             onAction={() => select(step, "inspector")}
           >
-            {stepTitle(findStep(draft.flow, step) ?? { name: t("bots.start") })}
+            {stepTitle(findStep(draft.flow, step) ?? { name: t("bots.start") }, draft.flow.voice)}
           </MenuItem>
         ))}
       </Menu>

@@ -4,7 +4,7 @@ import { api, unwrap } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { type FieldProblem, inWorkspace, languageName, useResourceList } from "../../kit";
 import { parseText, placeholdersOf } from "../flow/expressions";
-import { outputLabel } from "../flow/labels";
+import { outputLabel, term } from "../flow/labels";
 import {
   type Flow,
   findStep,
@@ -18,6 +18,7 @@ import {
   toResource,
   variablesOf,
 } from "../flow/model";
+import { callProblems, unfinishedCallStep } from "../ivr/problems";
 import type { BotEntry } from "../queries";
 import { useEditor } from "./store";
 
@@ -37,20 +38,25 @@ export function locate(flow: Flow, { pointer, detail }: FieldProblem): Problem {
 function unfinished(flow: Flow, step: Step, language: string): Problem[] {
   const problems: Problem[] = [];
   const report = (pointer: string, detail: string) => problems.push({ step: step.name, pointer, detail });
-  const needsText = step.say && ["message", "ask", "choose"].includes(kindOf(step));
+  const needsText =
+    (step.say ?? step.play) &&
+    ["message", "ask", "choose", "voicemail"].includes(kindOf(step)) &&
+    !Object.keys(step.play ?? {}).length;
   if (
     needsText &&
     !Object.values(step.say ?? {})
       .join("")
       .trim()
   )
-    report("/say", t("bots.problem.missing_message"));
+    report("/say", term("bots.problem.missing_message", flow.voice));
   for (const [index, { value }] of step.choose?.options.entries() ?? []) {
-    if (!value) report(`/choose/options/${index}/value`, t("bots.problem.noLabel", { number: index + 1 }));
+    if (!value)
+      report(`/choose/options/${index}/value`, term("bots.problem.noLabel", flow.voice, { number: index + 1 }));
   }
   for (const output of outputsOf(step).filter(({ target, isOptional }) => !target && !isOptional)) {
     report(output.pointer, t("bots.problem.unconnected", { output: outputLabel(step, output, language) }));
   }
+  for (const { pointer, detail } of unfinishedCallStep(step)) report(pointer, detail);
   const url = step.http_request && parseText(step.http_request.url);
   if (url != null && !/^(https?:\/\/.|\{\{)/.test(url)) report("/http_request/url", t("bots.problem.url"));
   if (/^https?:\/\/[^/]*\.example(\/|$)/.test(url ?? "")) report("/http_request/url", t("bots.problem.sampleUrl"));
@@ -71,23 +77,32 @@ function untranslated(flow: Flow): Problem[] {
 
 /** Finds likely typos. They are not errors, because the widget or a rule can also set an attribute. */
 function unknownVariables(flow: Flow): Problem[] {
-  const known = variablesOf(flow);
+  const known = [...variablesOf(flow), ...(flow.voice ? ["phone", "dialed"] : [])];
   return flow.steps.flatMap(({ name: step, say = {} }) => {
     const used = Object.values(say).flatMap(placeholdersOf);
     return [...new Set(used)]
       .filter((name) => !known.includes(name))
-      .map((name) => ({ step, pointer: "", detail: t("bots.problem.unknownVariable", { name }), isWarning: true }));
+      .map((name) => ({
+        step,
+        pointer: "",
+        detail: term("bots.problem.unknownVariable", flow.voice, { name }),
+        isWarning: true,
+      }));
   });
 }
 
 async function validate(flow: Flow, signal: AbortSignal): Promise<Problem[]> {
   const request = { ...inWorkspace(), body: { flow: toResource(flow) }, signal };
   const { problems } = await unwrap(api.POST("/v1/admin/tenants/{tenant}/flows/validate", request));
+  const unfinishedPointers = flow.steps.flatMap((step, index) =>
+    unfinishedCallStep(step).map(({ pointer }) => `/steps/${index}${pointer}`),
+  );
   return problems.flatMap(({ pointer, code, detail, severity }) => {
     // `unfinished` reports these without a delay.
     if (code === "unknown_step" || code === "missing_message" || pointer === "/steps") return [];
+    if (unfinishedPointers.includes(pointer)) return [];
     const key = `bots.problem.${code}`;
-    const text = isMessageKey(key) ? t(key, { detail }) : detail;
+    const text = isMessageKey(key) ? term(key, flow.voice, { detail }) : detail;
     return { ...locate(flow, { pointer: `/flow${pointer}`, detail: text }), isWarning: severity === "warning" };
   });
 }
@@ -121,13 +136,20 @@ export function useProblems(entry: BotEntry, rejected: Problem[]): { problems: P
   });
   const deploymentError = useDeploymentError(entry);
   const local = flow.steps.flatMap((step) => unfinished(flow, step, language));
-  if (deploymentError) local.push({ step: START, pointer: "/queues", detail: deploymentError });
+  const lines = useResourceList("voice_line").data;
+  const ofCalls = draft.routes && lines ? callProblems(entry.name, flow, draft.routes, lines) : [];
+  local.push(...ofCalls.filter(({ isWarning }) => !isWarning));
+  if (deploymentError && !flow.voice) local.push({ step: START, pointer: "/queues", detail: deploymentError });
   if (!flow.steps.length) local.push({ step: START, pointer: "", detail: t("bots.problem.empty") });
 
   const remote = data.filter(({ step }) => step === START || findStep(flow, step));
   const errors = [...local, ...remote.filter(({ isWarning }) => !isWarning)];
   const byField = Map.groupBy([...errors, ...rejected], ({ step, pointer }) => `${step} ${pointer}`);
-  const warnings = [...remote.filter(({ isWarning }) => isWarning), ...unknownVariables(flow), ...untranslated(flow)];
+  const warnings = [
+    ...[...ofCalls, ...remote].filter(({ isWarning }) => isWarning),
+    ...unknownVariables(flow),
+    ...untranslated(flow),
+  ];
   return {
     problems: [...[...byField.values()].flatMap((same) => same.slice(0, 1)), ...warnings],
     blockers: settled === flow && !isPlaceholderData ? errors : local,

@@ -13,6 +13,7 @@ import {
   type StepKind,
   unusedIdentifier,
   variablesOf,
+  withKeypad,
 } from "../flow/model";
 import type { Draft } from "../queries";
 
@@ -92,11 +93,13 @@ export function createEditor(initial: Draft, canEdit: boolean): StoreApi<Editor>
       editFlow: (change, group) => get().edit((draft) => ({ ...draft, flow: change(draft.flow) }), group),
       add: (port, kind) =>
         create((flow, name) => {
-          const { ask, ...rest } = KINDS[kind].initial;
+          const { initial } = KINDS[kind];
+          const { ask, ...rest } = flow.voice ? withKeypad(initial) : initial;
+          const taken = [...variablesOf(flow), ...flow.steps.flatMap((step) => step.ask?.save_to ?? [])];
           return insertStep(flow, port, {
             ...rest,
             name,
-            ask: ask && { save_to: unusedIdentifier(ask.save_to, variablesOf(flow)) },
+            ask: ask && { save_to: unusedIdentifier(ask.save_to, taken) },
           });
         }),
       duplicate: (step) =>
@@ -127,3 +130,6 @@ export const useEditor = () => useStore(useEditorStore());
 
 /** Returns a part of the state. The components on the canvas use it, because there can be hundreds of them. */
 export const useEditorSlice = <Slice>(select: (editor: Editor) => Slice) => useStore(useEditorStore(), select);
+
+/** Returns whether the builder edits an IVR. */
+export const useIsVoice = () => useEditorSlice(({ draft }) => draft.flow.voice);

@@ -3,15 +3,36 @@ import { api, errorMessage, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { fetchResourceList, fieldProblems, inWorkspace, refreshSettings, useConfirm } from "../../kit";
+import { term } from "../flow/labels";
 import { toResource } from "../flow/model";
+import { publishIvr } from "../ivr/publish";
+import { routesOf } from "../ivr/routes";
 import { type BotEntry, type Draft, revisionOf } from "../queries";
 import { locate } from "./problems";
 import { useEditor, useEditorStore } from "./store";
 import type { Autosave } from "./useAutosave";
 
-async function fetchPublished(name: string, { bot }: Draft) {
+async function fetchPublished(name: string, { bot, routes }: Draft) {
   const [bots, flows] = await Promise.all([fetchResourceList("bot"), fetchResourceList("flow")]);
-  return { bot: bots.find((item) => item.name === name), flow: flows.find((item) => item.name === bot.flow) };
+  const lines = routes ? await fetchResourceList("voice_line") : [];
+  return {
+    lines,
+    routes: routesOf(name, lines),
+    bot: bots.find((item) => item.name === name),
+    flow: flows.find((item) => item.name === bot.flow),
+  };
+}
+
+/** Resolves to whether the bot takes conversations. */
+async function publishBot(name: string, draft: Draft, current: Pick<BotEntry, "bot">, draftVersion: number) {
+  const body = {
+    bot: { ...draft.bot, enabled: true },
+    flow: toResource(draft.flow),
+    version: current.bot?.version ?? 0,
+    draft_version: draftVersion || undefined,
+  };
+  const request = { ...inWorkspace({ name }), body };
+  return (await unwrap(api.POST("/v1/admin/tenants/{tenant}/bots/{name}/publish", request))).live;
 }
 
 /** Publishes the draft. Asks first if someone else has published the bot since the draft was started. */
@@ -35,22 +56,19 @@ export function usePublishing({ name }: BotEntry, autosave: Autosave) {
     async mutationFn(draft: Draft) {
       if (!(await autosave.save())) return;
       const current = await fetchPublished(name, draft);
-      const question = { title: t("bots.replace"), body: t("bots.replace.hint"), confirmLabel: t("bots.publish") };
+      const question = {
+        title: t("bots.replace"),
+        body: term("bots.replace.hint", draft.flow.voice),
+        confirmLabel: t("bots.publish"),
+      };
       if (revisionOf(current) !== draft.revision && !(await ask(question))) return;
       let isLive = false;
       await autosave.consume(async (draftVersion) => {
-        const body = {
-          bot: { ...draft.bot, enabled: true },
-          flow: toResource(draft.flow),
-          version: current.bot?.version ?? 0,
-          draft_version: draftVersion || undefined,
-        };
-        const request = { ...inWorkspace({ name }), body };
-        isLive = (await unwrap(api.POST("/v1/admin/tenants/{tenant}/bots/{name}/publish", request))).live;
+        isLive = await (draft.routes ? publishIvr : publishBot)(name, draft, current, draftVersion);
         return rebase(draft, await fetchPublished(name, draft).then(revisionOf, () => draft.revision));
       });
       await refreshSettings();
-      toast.success(t(isLive ? "bots.published" : "bots.published.idle", { name }));
+      toast.success(term(isLive ? "bots.published" : "bots.published.idle", draft.flow.voice, { name }));
     },
     onError(failure, { flow }) {
       const [first] = fieldProblems(failure);

@@ -28,15 +28,15 @@ export function attributeName(code: string): string | undefined {
   return field ?? key;
 }
 
-const PLACEHOLDER = /\{\{\s*(secrets\.\w+|[\p{L}\p{N}_]+)\s*\}\}/u;
+const PLACEHOLDER = /\{\{\s*((?:secrets|sensitive)\.\w+|[\p{L}\p{N}_]+)\s*\}\}/u;
 
 export const placeholdersOf = (text: string) => text.split(PLACEHOLDER).filter((_, index) => index % 2);
 
-/** Turns text with `{{ order }}` or `{{ secrets.token }}` into an expression. */
+/** Turns text with `{{ order }}`, `{{ secrets.token }}` or `{{ sensitive.pin }}` into an expression. */
 export function textExpression(text: string): string {
   // The placeholders have the odd indexes.
   const terms = text.split(PLACEHOLDER).flatMap((part, index) => {
-    if (index % 2) return part.startsWith("secrets.") ? part : `string(${attribute(part)})`;
+    if (index % 2) return part.includes(".") ? part : `string(${attribute(part)})`;
     return part ? quote(part) : [];
   });
   return terms.join(" + ") || "''";
@@ -44,11 +44,11 @@ export function textExpression(text: string): string {
 
 export function parseText(code: string): string | undefined {
   const parts = split(code, "+").map((term) => {
-    const name = /^secrets\.\w+$/.test(term) ? term : attributeName(term.replace(/^string\((.*)\)$/, "$1"));
+    const name = /^(secrets|sensitive)\.\w+$/.test(term) ? term : attributeName(term.replace(/^string\((.*)\)$/, "$1"));
     return name ? `{{ ${name} }}` : PLACEHOLDER.test(term) ? undefined : unquote(term);
   });
   // Without a string among its terms, the expression may be a sum.
-  return parts.length > 1 && !/'|string\(|secrets\./.test(code) ? undefined : all(parts)?.join("");
+  return parts.length > 1 && !/'|string\(|secrets\.|sensitive\./.test(code) ? undefined : all(parts)?.join("");
 }
 
 /** Turns a map of expressions into an expression for a map. */
@@ -71,11 +71,19 @@ export function parseMap(code: string): Record<string, string> | undefined {
 }
 
 /** The variables that are either true or false. */
-export const FLAGS = ["open", "staffed", "greets"] as const;
+const FLAGS = ["open", "staffed", "greets", "call.can_call_back"] as const;
 export const isFlag = (subject: string): subject is (typeof FLAGS)[number] => FLAGS.some((flag) => flag === subject);
 
+const CALL_NUMBERS = ["call.wait_minutes", "call.position"];
+
+/** Returns what a condition can check, apart from the flow's own variables. */
+export const builtInSubjects = (voice?: boolean) =>
+  voice
+    ? ["open", "staffed", ...CALL_NUMBERS, "call.can_call_back", "attributes.phone", "attributes.dialed"]
+    : ["open", "staffed", "greets", "text", "channel"];
+
 export interface Clause {
-  /** A flag, `text`, `channel`, or the expression for an attribute. */
+  /** One of the `builtInSubjects`, or the expression for an attribute. */
   subject: string;
   operator: keyof typeof OPERATORS;
   value: string;
@@ -107,6 +115,7 @@ const OPERATORS = {
 
 export function operatorsOf(subject: string): [Clause["operator"], ...Clause["operator"][]] {
   if (isFlag(subject)) return ["true", "false"];
+  if (CALL_NUMBERS.includes(subject)) return ["atLeast", "atMost"];
   if (subject === "channel") return ["is", "isNot"];
   if (subject === "text") return ["contains", "lacks", "is", "isNot"];
   return ["is", "isNot", "contains", "lacks", "atLeast", "atMost", "known", "unknown", "true", "false"];
@@ -123,7 +132,7 @@ function parseClause(code: string): Clause | undefined {
   const key = /^!?\(('[^']*') in attributes\)$/.exec(code)?.[1];
   const subject = key
     ? `attributes[${key}]`
-    : /(attributes|trusted)\.\w+|attributes\['[^']*'\]|open|staffed|greets|text|channel/.exec(code)?.[0];
+    : /(attributes|trusted|call)\.\w+|attributes\['[^']*'\]|open|staffed|greets|text|channel/.exec(code)?.[0];
   if (!subject) return undefined;
   const literal = unquote(code.match(STRING)?.at(-1) ?? "") ?? "";
   const values = ["", /-?\d+$/.exec(code)?.[0] ?? "", literal];

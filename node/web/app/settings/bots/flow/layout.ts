@@ -1,6 +1,6 @@
 import { Graph, layout, type Point } from "@dagrejs/dagre";
 import { type Run, separateRuns } from "./lanes";
-import { type Flow, type Output, outputsOf, START, type Step } from "./model";
+import { type Flow, MINOR_ROLES, type Output, outputsOf, START, type Step } from "./model";
 
 /** Sizes in pixels. They are fixed, so that typing a message does not move the other steps. */
 const CARD = { width: 256, height: 80, outputWidth: 108, outputHeight: 28 };
@@ -36,7 +36,7 @@ function traverse(steps: Map<string, Step>): Map<string, Placement> {
     if (!step || placements.has(name)) return;
     const path = [...ancestors, name];
     const links = outputsOf(step)
-      .filter(({ role, target }) => role !== "other" || target)
+      .filter(({ role, target }) => !MINOR_ROLES.includes(role) || target)
       .map((output) => ({ ...output, isLoop: path.includes(output.target), runs: [] }));
     const width = Math.max(CARD.width, links.length * CARD.outputWidth);
     const height = CARD.height + (links.some(({ role }) => role !== "next") ? CARD.outputHeight : 0);

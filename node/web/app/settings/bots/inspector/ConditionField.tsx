@@ -7,10 +7,10 @@ import { useEditor } from "../builder/store";
 import { useChannelChoices } from "../DeploymentFields";
 import {
   attribute,
+  builtInSubjects,
   type Clause,
   type Condition,
   conditionExpression,
-  FLAGS,
   operatorsOf,
   parseCondition,
   takesNumber,
@@ -21,7 +21,10 @@ import { variablesOf } from "../flow/model";
 import { AddButton } from "./fields";
 import styles from "./Inspector.module.css";
 
-const about = (subject: string): Clause => ({ subject, operator: operatorsOf(subject)[0], value: "" });
+function about(subject: string): Clause {
+  const clause = { subject, operator: operatorsOf(subject)[0], value: "" };
+  return takesNumber(clause) ? { ...clause, value: "1" } : clause;
+}
 
 function ValueField({ clause, onChange }: { clause: Clause; onChange: (value: string) => void }) {
   const { draft, canEdit } = useEditor();
@@ -59,7 +62,11 @@ function ValueField({ clause, onChange }: { clause: Clause; onChange: (value: st
 
 function ClauseFields({ clause, onChange }: { clause: Clause; onChange: (clause: Clause) => void }) {
   const { draft, canEdit } = useEditor();
-  const subjects = new Set([...FLAGS, "text", "channel", ...variablesOf(draft.flow).map(attribute), clause.subject]);
+  const subjects = new Set([
+    ...builtInSubjects(draft.flow.voice),
+    ...variablesOf(draft.flow).map(attribute),
+    clause.subject,
+  ]);
   function setOperator(operator: Clause["operator"]) {
     const next = { ...clause, operator };
     onChange(takesNumber(next) && !takesNumber(clause) ? { ...next, value: "1" } : next);
@@ -70,7 +77,7 @@ function ClauseFields({ clause, onChange }: { clause: Clause; onChange: (clause:
         label={t("bots.subject")}
         isLabelHidden
         allowsCustom
-        items={[...subjects].map((id) => ({ id, label: subjectLabel(id) }))}
+        items={[...subjects].map((id) => ({ id, label: subjectLabel(id, draft.flow.voice) }))}
         isDisabled={!canEdit}
         value={clause.subject}
         onChange={(id = "") => onChange(about(subjects.has(id) ? id : attribute(id)))}

@@ -7,8 +7,9 @@ import type { Problem } from "../builder/problems";
 import { useEditor } from "../builder/store";
 import { DeploymentFields, TimeoutFields } from "../DeploymentFields";
 import { renameStep, updateStep } from "../flow/edits";
-import { KINDS, stepTitle } from "../flow/labels";
+import { kindIcon, stepTitle } from "../flow/labels";
 import { findStep, kindOf, START, STEPS_MAX, type Step } from "../flow/model";
+import { RouteFields } from "../ivr/RouteFields";
 import type { BotEntry } from "../queries";
 import { ToneIcon } from "../ToneIcon";
 import styles from "./Inspector.module.css";
@@ -25,20 +26,20 @@ function StepHeader({ step }: { step: Step }) {
   function rename() {
     if (isTaken) return;
     setTyped(undefined);
-    if (!name || name === stepTitle(step)) return;
+    if (!name || name === stepTitle(step, draft.flow.voice)) return;
     editFlow((flow) => renameStep(flow, step.name, name));
     set({ selected: name, focus: undefined });
   }
   return (
     <div className={styles.header}>
-      <ToneIcon {...KINDS[kindOf(step)]} />
+      <ToneIcon {...kindIcon(kindOf(step), draft.flow.voice)} />
       <TextField
         aria-label={t("bots.step.name")}
         maxLength={NAME_MAX}
         isReadOnly={!canEdit}
         errorMessage={isTaken ? t("settings.nameTaken") : undefined}
         className={styles.name}
-        value={typed ?? stepTitle(step)}
+        value={typed ?? stepTitle(step, draft.flow.voice)}
         onChange={setTyped}
         onBlur={rename}
         onKeyDown={(event) =>
@@ -128,6 +129,8 @@ export function Inspector({ entry, problems }: { entry: BotEntry; problems: Prob
         ))}
         {step ? (
           <StepFields form={createScope({ value: step, canEdit, errors, update })} />
+        ) : draft.routes ? (
+          <RouteFields errors={errors} />
         ) : (
           <BotFields entry={entry} errors={errors} />
         )}

@@ -3,7 +3,7 @@ import { t } from "@/i18n";
 import { Checkbox, Select, TextField } from "@/ui";
 import { ListField, type Scope } from "../../kit";
 import { useEditor } from "../builder/store";
-import { textIn } from "../flow/labels";
+import { term, textIn } from "../flow/labels";
 import { variablesOf } from "../flow/model";
 import { actionOf, ItemList, MessageField, type StepProps, TargetField, withText } from "./fields";
 import styles from "./Inspector.module.css";
@@ -65,8 +65,8 @@ export function AskDetails({ form }: StepProps) {
   );
 }
 
-function LabelField({ option, number }: { option: Scope<Schemas["FlowOption"]>; number: number }) {
-  const { language } = useEditor();
+export function LabelField({ option, number }: { option: Scope<Schemas["FlowOption"]>; number: number }) {
+  const { draft, language } = useEditor();
   const { value, label } = option.value;
   const text = label ? (label[language] ?? "") : value;
   function change(next: string) {
@@ -74,7 +74,7 @@ function LabelField({ option, number }: { option: Scope<Schemas["FlowOption"]>; 
     // The stored value follows the label that it was copied from.
     option.patch({ label: texts, value: !value || label?.[language] === value ? next : value });
   }
-  const name = t("bots.output.option", { number });
+  const name = term("bots.output.option", draft.flow.voice, { number });
   return (
     <TextField
       aria-label={name}
@@ -109,28 +109,30 @@ export function ChooseFields({ form }: StepProps) {
 }
 
 export function ChooseDetails({ form }: StepProps) {
-  const { language } = useEditor();
+  const { draft, language } = useEditor();
   const options = actionOf(form, "choose").at("options");
   return options.value.map(({ label, helpful }, index) => {
     const option = options.at(index);
-    const name = t("bots.output.option", { number: index + 1 });
+    const name = term("bots.output.option", draft.flow.voice, { number: index + 1 });
     const title = textIn(label, language) || name;
     return (
       <fieldset key={name} aria-label={title} className={styles.item}>
         <strong>{title}</strong>
         <ListField label={t("bots.option.examples")} {...option.field("examples")} />
         <TextField label={t("bots.option.value")} {...option.text("value")} onChange={option.at("value").set} />
-        <Select
-          label={t("bots.option.feedback")}
-          items={[
-            { id: "none", label: t("common.none") },
-            { id: "true", label: t("bots.option.helpful") },
-            { id: "false", label: t("bots.option.unhelpful") },
-          ]}
-          isDisabled={!form.canEdit}
-          value={String(helpful ?? "none")}
-          onChange={(id) => option.patch({ helpful: id === "none" ? undefined : id === "true" })}
-        />
+        {!draft.flow.voice && (
+          <Select
+            label={t("bots.option.feedback")}
+            items={[
+              { id: "none", label: t("common.none") },
+              { id: "true", label: t("bots.option.helpful") },
+              { id: "false", label: t("bots.option.unhelpful") },
+            ]}
+            isDisabled={!form.canEdit}
+            value={String(helpful ?? "none")}
+            onChange={(id) => option.patch({ helpful: id === "none" ? undefined : id === "true" })}
+          />
+        )}
       </fieldset>
     );
   });

@@ -2,9 +2,22 @@ import type { ReactNode } from "react";
 import { t } from "@/i18n";
 import { Checkbox } from "@/ui";
 import { Advanced, AgentField, ChoiceField, Hint, QueueField } from "../../kit";
-import { useEditor } from "../builder/store";
+import { useEditor, useIsVoice } from "../builder/store";
 import { attribute } from "../flow/expressions";
+import { term } from "../flow/labels";
 import { kindOf, type StepKind, variablesOf } from "../flow/model";
+import {
+  CallbackFields,
+  DigitsFields,
+  InputDetails,
+  Interruption,
+  MenuFields,
+  QueueCheckFields,
+  TextMessageFields,
+  Unanswered,
+  VoicemailFields,
+} from "../ivr/CallStepFields";
+import { Prompt } from "../ivr/Prompt";
 import { ConditionField } from "./ConditionField";
 import { ExpressionMap } from "./ExpressionField";
 import { actionOf, ItemList, MessageField, type StepProps, TargetField } from "./fields";
@@ -15,6 +28,7 @@ const Next = ({ form }: StepProps) => <TargetField form={form} pointer="/next" /
 const Message = ({ form }: StepProps) => <MessageField label={t("bots.message")} rows={5} form={form.at("say")} />;
 
 function OptionalMessage({ form }: StepProps) {
+  if (useIsVoice()) return <Prompt form={form} isOptional />;
   return <MessageField label={t("bots.message")} placeholder={t("common.optional")} form={form.at("say")} />;
 }
 
@@ -53,13 +67,14 @@ function Branches({ form }: StepProps) {
 }
 
 function HandoffFields({ form }: StepProps) {
+  const voice = useIsVoice();
   const handoff = actionOf(form, "handoff");
   return (
     <>
       <QueueField
         isOptional
         label={t("bots.handoff.queue")}
-        placeholder={t("bots.handoff.default")}
+        placeholder={term("bots.handoff.default", voice)}
         {...handoff.field("queue")}
       />
       <AgentField
@@ -101,10 +116,28 @@ const SECTIONS: Record<StepKind, { common: Sections; advanced?: Sections }> = {
   branch: { common: { Branches, Next }, advanced: { OptionalMessage, Variables } },
   set: { common: { Variables, Next } },
   http_request: { common: { RequestFields }, advanced: { RequestDetails, OptionalMessage, Variables } },
+  check_queue: { common: { QueueCheckFields }, advanced: { OptionalMessage, Variables } },
+  callback: { common: { CallbackFields }, advanced: { OptionalMessage, Variables } },
+  voicemail: { common: { Prompt, VoicemailFields }, advanced: { Variables } },
+  send_message: { common: { TextMessageFields }, advanced: { OptionalMessage, Variables } },
+};
+
+const VOICE_SECTIONS: typeof SECTIONS = {
+  ...SECTIONS,
+  message: { common: { Prompt, Interruption, Next }, advanced: { Variables } },
+  choose: {
+    common: { Prompt, MenuFields, Unanswered },
+    advanced: { InputDetails, Interruption, ChooseDetails, Variables },
+  },
+  ask: {
+    common: { Prompt, DigitsFields, Next, Unanswered },
+    advanced: { InputDetails, Interruption, AskDetails, Variables },
+  },
+  end: { common: { OptionalMessage } },
 };
 
 export function StepFields({ form }: StepProps) {
-  const { common, advanced } = SECTIONS[kindOf(form.value)];
+  const { common, advanced } = (useIsVoice() ? VOICE_SECTIONS : SECTIONS)[kindOf(form.value)];
   const render = (sections: Sections) =>
     Object.entries(sections).map(([key, Section]) => <Section key={key} form={form} />);
   return (

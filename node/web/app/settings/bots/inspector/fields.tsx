@@ -3,9 +3,9 @@ import { type ReactNode, useRef } from "react";
 import { t } from "@/i18n";
 import { Button, IconButton, Menu, MenuItem, MenuTrigger, TextField } from "@/ui";
 import { Actions, ChoiceField, errorsBelow, FieldGroup, type Scope } from "../../kit";
-import { useEditor } from "../builder/store";
+import { useEditor, useIsVoice } from "../builder/store";
 import { connect } from "../flow/edits";
-import { KINDS, outputLabel, stepSummary, stepTitle, textIn } from "../flow/labels";
+import { kindIcon, outputLabel, stepSummary, stepTitle, term, textIn } from "../flow/labels";
 import { kindOf, outputsOf, type Step, UNCONNECTED, variablesOf } from "../flow/model";
 import { ToneIcon } from "../ToneIcon";
 import styles from "./Inspector.module.css";
@@ -75,6 +75,7 @@ export function TargetField({ form, pointer }: StepProps & { pointer: string }) 
   const { draft, language, editFlow } = useEditor();
   const output = outputsOf(form.value).find((output) => output.pointer === pointer);
   if (!output) return null;
+  const { voice } = draft.flow;
   const isInItem = output.role === "option" || output.role === "branch";
   const fallback = output.role === "other" ? "bots.default.repeat" : "bots.default.handoff";
   const label = output.role === "otherwise" ? t("bots.output.otherwise") : outputLabel(form.value, output, language);
@@ -85,12 +86,12 @@ export function TargetField({ form, pointer }: StepProps & { pointer: string }) 
         isOptional
         label={isInItem ? t("bots.output.next") : label}
         isLabelHidden={isInItem}
-        placeholder={t(output.isOptional ? fallback : "bots.unconnected")}
+        placeholder={term(output.isOptional ? fallback : "bots.unconnected", voice)}
         items={draft.flow.steps.map((step) => ({
           id: step.name,
-          label: stepTitle(step),
-          description: stepSummary(step, language).replace(/(?<=^.{40}).+/su, "…"),
-          leading: <ToneIcon {...KINDS[kindOf(step)]} />,
+          label: stepTitle(step, voice),
+          description: stepSummary(step, language, voice).replace(/(?<=^.{40}).+/su, "…"),
+          leading: <ToneIcon {...kindIcon(kindOf(step), voice)} />,
         }))}
         isDisabled={!form.canEdit}
         errorMessage={errorsBelow(form.errors, pointer)[0]?.detail}
@@ -125,14 +126,15 @@ interface ItemListProps<Item> {
 
 /** The buttons or the branches of a step, in order. */
 export function ItemList<Item>({ kind, form, initial, children }: ItemListProps<Item>) {
+  const voice = useIsVoice();
   const items = form.value;
   return (
-    <FieldGroup label={t(`bots.${kind}.list`)}>
+    <FieldGroup label={term(`bots.${kind}.list`, voice)}>
       <div className={styles.stack}>
         {items.map((item, index) => {
           const others = items.toSpliced(index, 1);
           const moveTo = (position: number) => form.set(others.toSpliced(position, 0, item));
-          const label = t(`bots.output.${kind}`, { number: index + 1 });
+          const label = term(`bots.output.${kind}`, voice, { number: index + 1 });
           return (
             <fieldset key={label} aria-label={label} className={styles.item}>
               <div className={styles.row}>
@@ -162,7 +164,7 @@ export function ItemList<Item>({ kind, form, initial, children }: ItemListProps<
           );
         })}
         {form.canEdit && items.length < ITEMS_MAX && (
-          <AddButton label={t(`bots.${kind}.add`)} onPress={() => form.set([...items, initial])} />
+          <AddButton label={term(`bots.${kind}.add`, voice)} onPress={() => form.set([...items, initial])} />
         )}
       </div>
     </FieldGroup>

@@ -21,8 +21,6 @@ export const REFERENCES: Record<string, Kind> = {
   "MailboxOAuth.client_secret": "secret",
   "PushService.key": "secret",
   "SurveyDelay.campaign": "campaign",
-  "VoiceLine.secret": "secret",
-  "VoiceLine.transcribe_with": "llm_provider",
   "Webhook.secrets": "secret",
   "WebRtc.secret": "secret",
   "Widget.push_channel": "channel",

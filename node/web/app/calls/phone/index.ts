@@ -1,0 +1,3 @@
+export { AudioSettingsDialog } from "./AudioSettingsDialog";
+export { CallerHistory } from "./CallerHistory";
+export { PhonePanel } from "./PhonePanel";

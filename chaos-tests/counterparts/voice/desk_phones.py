@@ -12,11 +12,11 @@ class RefusingPhones(Stack):
 
 @scenario(RefusingPhones)
 def refusals(stack):
-    """Strangers are rejected, and a phone that declines leaves the others ringing."""
+    """Requests from untrusted addresses are rejected, and a phone that declines leaves the others ringing."""
     ken, noa = stack.ken, stack.noa
     assert BarePhone(stack, "mia").registers("a guess") == 401
-    assert BarePhone(stack, "stranger", "127.0.0.9").asks("INVITE").startswith("SIP/2.0 403")
-    made_up = BarePhone(stack, "stranger", "127.0.0.9").asks("INVITE", f"Route: <sip:{stack.address};lr;proof=0>\r\n", ";tag=2")
+    assert BarePhone(stack, "untrusted", "127.0.0.9").asks("INVITE").startswith("SIP/2.0 403")
+    made_up = BarePhone(stack, "untrusted", "127.0.0.9").asks("INVITE", f"Route: <sip:{stack.address};lr;proof=0>\r\n", ";tag=2")
     assert made_up.startswith("SIP/2.0 481 No Such Call"), made_up
     ken.dials(999)
     ken.hears("closed", since=0)

@@ -73,9 +73,9 @@ def recorded_call(stack):
     assert voices_in(urllib.request.urlopen(cluster.address + link).read()) == {"hana", "mia"}
     assert transcript["body"]["text"] == "hums: hana mia", transcript
     stack.say("one recording with both voices and one transcript are stored, although the first transcription request failed")
-    stack.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{stack.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")
+    stack.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{stack.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "maildir")
     stack.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {"address": "hana@home.test"}, stack.token("mia"))
-    (file,) = until("the email arrives", lambda: list(stack.folder.glob("mails/new/*")), 90)
+    (file,) = until("the email arrives", lambda: list(stack.folder.glob("maildir/new/*")), 90)
     mail = email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
     assert "hana@home.test" in mail["To"] and "hums: hana mia" in mail.get_body("plain").get_content(), mail
     stack.say("the transcript is sent by email")

@@ -124,7 +124,7 @@ def trunk_over_tls(stack):
     call = stack.waiting()
     call.key("1")
     call.gets_callback()
-    stack.trunk.tls[0].load_cert_chain(certificate(stack, "stranger"))
+    stack.trunk.tls[0].load_cert_chain(certificate(stack, "untrusted"))
     stack.kill("kamailio")
     stack.start_kamailio()
     stack.answering()

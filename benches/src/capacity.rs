@@ -10,6 +10,7 @@ mod metrics;
 mod mix;
 mod report;
 mod requests;
+mod soak;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ use metrics::Monitor;
 use mix::{Mix, Operation};
 use report::CapacityReport;
 use requests::Requests;
+use soak::SoakReport;
 use tenant::TestTenant;
 use trial::Trial;
 
@@ -73,6 +75,13 @@ pub(crate) struct CapacityArgs {
     /// Number of additional trials that must pass at the resulting load
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = value_parser!(u8).range(1..=20))]
     confirmations: u8,
+    /// Instead of searching, hold --rate for this long, such as `2h`, and check every trial and the nodes' memory
+    #[arg(long = "soak", value_name = "TIME", value_parser = run::time)]
+    #[arg(conflicts_with_all = ["max_rate", "precision", "confirmations"])]
+    soak_ms: Option<u64>,
+    /// Maximum memory growth per node in the second half of a soak test, in MiB per hour
+    #[arg(long, value_name = "MIB", default_value_t = 50.0, requires = "soak_ms")]
+    growth_mib_per_hour: f64,
     /// Random seed for the schedules and texts
     #[arg(long, default_value_t = 1)]
     seed: u32,
@@ -127,6 +136,11 @@ impl CapacityArgs {
         let mut objective = self.slo.clone();
         objective.retain(|limit| mix.produces(limit.measure));
         ensure!(!objective.is_empty(), "--slo limits none of the operations in --mix");
+        ensure!(
+            self.soak_trials().is_none_or(|count| count >= soak::TRIALS_MIN),
+            "--soak needs at least {} trials to measure a trend: lengthen it, or shorten --for and --warm-up",
+            soak::TRIALS_MIN
+        );
         Ok(Workload {
             objective,
             mix,
@@ -135,6 +149,14 @@ impl CapacityArgs {
             length_ms: self.length_ms,
             seed: self.seed.into(),
         })
+    }
+
+    fn trial_ms(&self) -> u64 {
+        (self.warm_up_ms + self.length_ms).max(1)
+    }
+
+    fn soak_trials(&self) -> Option<u64> {
+        self.soak_ms.map(|soak_ms| soak_ms.div_ceil(self.trial_ms()))
     }
 
     fn search(&self) -> Search {
@@ -205,6 +227,10 @@ async fn measure(args: &CapacityArgs, workload: Workload) -> Result<ExitCode> {
     };
     let reported = match searched {
         Err(error) if trials.is_empty() => Err(error.context("no trial completed, so there is no report")),
+        soaked if args.soak_ms.is_some() => {
+            let stopped = soaked.err().map(|error| format!("{error:#}"));
+            SoakReport::new(trials, args.trial_ms(), args.growth_mib_per_hour, stopped).publish(&args.out, args.json)
+        }
         searched => {
             let environment = environment::look(&cluster, &target, load_before);
             let stopped = searched.err().map(|error| format!("{error:#}"));
@@ -225,7 +251,8 @@ async fn measure(args: &CapacityArgs, workload: Workload) -> Result<ExitCode> {
     reported
 }
 
-/// Creates the tenant and runs trials until the search ends. `search` and `trials` stay consistent if this is canceled.
+/// Creates the tenant and runs trials until the search or the soak test ends. `search` and `trials` stay consistent if
+/// this is canceled.
 async fn run_trials(
     args: &CapacityArgs,
     workload: &Workload,
@@ -240,20 +267,22 @@ async fn run_trials(
         .context("failed to create the test tenant")?;
     let requests = Arc::new(Requests::new(cluster, keys, tenant.mailbox(), workload.seed)?);
     let monitor = Monitor::new(cluster, &tenant.name, shard, args.node_cores);
-    while search.ended().is_none() {
+    loop {
         let number = trials.len() as u64 + 1;
         requests.wait_until_ready(&workload.mix).await?;
         let chats = load::Chats::open(&requests, workload, number).await?;
         let mut trial = load::run(&chats, &requests, &monitor, workload, number, search.next).await?;
         trial.judge(&workload.objective);
         eprintln!("trial {number}: {:.0} operations/s: {}", trial.rate, trial.verdict());
-        search.learn(trial.passed());
+        if args.soak_ms.is_none() {
+            search.learn(trial.passed());
+        }
         let faults = trial.faults;
         trials.push(trial);
         ensure!(faults == 0, "{faults} messages were lost, duplicated or reordered");
-        if search.ended().is_none() {
-            chats.close(&requests).await?;
+        if search.ended().is_some() || args.soak_trials() == Some(number) {
+            return Ok(());
         }
+        chats.close(&requests).await?;
     }
-    Ok(())
 }

@@ -115,7 +115,7 @@ pub(crate) struct TargetArgs {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LocalClusterArgs {
     /// Path to the `kaiwa` binary for the local cluster. Defaults to the one next to this program
-    #[arg(long)]
+    #[arg(long, env = "KAIWA_BIN")]
     pub binary: Option<PathBuf>,
     /// Data directory for the local cluster, on the disk that you want to measure. Defaults to a temporary directory
     #[arg(long)]

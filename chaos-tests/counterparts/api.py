@@ -117,17 +117,33 @@ RULES = [
     "expected up to 100 conversation IDs",
     "expected the `next_cursor` of a page",
     "drafts of bots",
+    "invalid_phone_number",
+    "outbound_unavailable",
+    "the report has no comparison period",
+    "the workload report can only be grouped",
+    "`until_ms` must be after `from_ms`",
+    "the image must be",
+    "the event's subject must",
+    "time off must",
+    "the tenant is not moving",
+    "the tenant is already on shard",
+    "expected a date from 1990 on",
+    "this report has no such metric",
+    "the workload report has no such metric",
+    "not a complete iCalendar",
+    # JSON Schema counts 1.0 as an integer, but the frame protocol does not.
+    "the request body is invalid: invalid type: floating point",
 ]
 
 # Resources and planning settings have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.
-RESOURCE_PATHS = r"/(resources|mailboxes|flows/try|ivr-recordings|ai-agents/try|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
+RESOURCE_PATHS = r"/(resources|mailboxes|messaging-accounts|automation/dry-run|speech/try|flows/try|ivr-recordings|ai-agents/try|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
-# Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The
-# hooks therefore generate a unique key for each request.
+# A reused idempotency key or a random version would stop a request before its body is checked. The hooks therefore
+# make each key unique, and remove `If-Match` from valid requests.
 HOOKS = f"""
-import itertools
 import re
+import uuid
 import schemathesis
 
 schemathesis.serializer.alias("application/offset+octet-stream", "application/octet-stream")
@@ -135,12 +151,14 @@ schemathesis.serializer.alias("application/x-ndjson", "application/json")
 
 RULES = {RULES}
 
-NUMBERS = itertools.count(1)
-
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    if case.headers and "Idempotency-Key" in case.headers and case.meta and case.meta.generation.mode.is_positive:
-        case.headers["Idempotency-Key"] = f"7-{{next(NUMBERS)}}"
+    headers, is_positive = case.headers or {{}}, case.meta and case.meta.generation.mode.is_positive
+    key = headers.get("Idempotency-Key")
+    if key is not None and (is_positive or re.fullmatch("[!-~]{{1,255}}", str(key))):
+        headers["Idempotency-Key"] = str(uuid.uuid4())
+    if is_positive:
+        headers.pop("If-Match", None)
 
 @schemathesis.hook
 def after_call(context, case, response):
@@ -185,7 +203,7 @@ def configuration(node, tenant):
         own = next(each["id"] for each in node.ask("GET", "/v1/admin/tenants")["tenants"] if each["name"] == f"spare-{number}")
         text += f'[[operations]]\ninclude-name = "{operation}"\nparameters = {{ "path.tenant" = "{own}", "query.confirm" = "spare-{number}" }}\n'
     # An import reports invalid lines, and a connection invalid frames, in a successful response.
-    text += '[[operations]]\ninclude-path-regex = "/import/conversations$|^/v1/connections"\ngeneration.mode = "positive"\n'
+    text += '[[operations]]\ninclude-path-regex = "/import/(companies|contacts|conversations)$|^/v1/connections"\ngeneration.mode = "positive"\n'
     return text
 
 
@@ -218,7 +236,7 @@ def check(given, folder):
             if headers is session:
                 # A generated `Authorization` header would take precedence over the cookie.
                 asked += ["--generation-with-security-parameters", "false"]
-            command = ["schemathesis", "run", f"{url}/openapi.json", "-u", url, "--include-path-regex", selected, *asked]
+            command = ["schemathesis", "run", f"{url}/openapi.json?strict=true", "-u", url, "--include-path-regex", selected, *asked]
             codes.append(subprocess.run(command, env=node.environment, cwd=folder).returncode)
         return max(codes)
 

@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 import threading
+import time
 
 from cluster import sample_account, until
 from node import ROOT, free_ports
@@ -216,16 +217,18 @@ def story(cluster, gateway, say):
     campaign(cluster, gateway, say)
 
 
-CAMPAIGN = """
+# Sending hours cannot include the last minute of a day, so choose a time zone in which it is morning.
+MORNING_ZONE = "UTC" if time.gmtime().tm_hour < 12 else "Etc/GMT+12"
+CAMPAIGN = f"""
 [[customer_field]]
 name = "offers"
 type = "bool"
 [[campaign]]
 name = "reminder"
 account = "sms"
-text = "Good day, {{ name }}. Your parcel comes {{ when }}."
+text = "Good day, {{{{ name }}}}. Your parcel comes {{{{ when }}}}."
 consent_field = "offers"
-time_zone = "UTC"
+time_zone = "{MORNING_ZONE}"
 start_time = "00:00"
 end_time = "23:59"
 queue = "support"

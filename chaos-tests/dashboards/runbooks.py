@@ -52,6 +52,12 @@ THRESHOLDS = {
     "job_age_seconds > 3600": "job_age_seconds > 3",
     "index_lag_seconds > 300": "index_lag_seconds > 10",
 }
+# The faults that `kaiwa doctor` must also find. chaos-tests/deploy/doctor.py causes the others.
+DIAGNOSED = {
+    "KaiwaArchiveDamaged", "KaiwaBackupTooOld", "KaiwaChannelFailing", "KaiwaCompactionFailing", "KaiwaDataCorruption",
+    "KaiwaEncryptionKeyMissing", "KaiwaFileDescriptorsLow", "KaiwaIndexErrors", "KaiwaMailboxFailing", "KaiwaReplicaClosed",
+    "KaiwaReplicasDiverged", "KaiwaStorageErrors", "KaiwaVersionMismatch",
+}
 FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
 
 
@@ -122,6 +128,7 @@ class Cluster:
         one.file.write_text(one.file.read_text().replace("[node]\n", "[node]\n" + https))
         three.file.write_text(three.file.read_text().replace(f"{folder}/data-3", f"{folder}/small/data"))
         for node in self.nodes:
+            node.key = node.environment["KAIWA_ADMIN_KEY"] = one.key
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
             # One scenario slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/operators/storage.md).
@@ -203,6 +210,12 @@ scrape_configs:
             return ""
         except RuntimeError as said:
             return str(said)
+
+    def diagnose(self):
+        """Returns the alerts whose runbooks `kaiwa doctor` recommends."""
+        command = [self.nodes[0].kaiwa, "doctor", "--json", "--remote", "--admin", ",".join(node.admin for node in self.nodes)]
+        report = json.loads(subprocess.run(command, env=self.nodes[0].environment, capture_output=True).stdout)
+        return {finding["runbook"] for check in report["checks"] for finding in check["findings"]}
 
     def end(self):
         for node in self.nodes:
@@ -737,13 +750,18 @@ def private_address(cluster):
 
 
 def secrets_unprotected(cluster):
-    node, tenant = cluster.nodes[2], f"/v1/admin/tenants/ten_{secrets.token_hex(16)}"
-    reconfigure(node, KAIWA_ENCRYPTION__KEYS="[]")
-    node.ask("PUT", tenant, {"name": "unprotected"})
-    node.ask("PUT", f"{tenant}/resources/secret/crm", {"value": secrets.token_hex(16)})
-    yield
-    reconfigure(node)
-    node.run("cluster", "rotate-key")
+    # A second cluster, because one that has an encryption key refuses to store unprotected secrets.
+    node, targets = Node(cluster.nodes[0].kaiwa, tempfile.mkdtemp(dir=cluster.folder)), cluster.folder / "sites.json"
+    with node.running():
+        node.with_the_demo()
+        targets.write_text(json.dumps([{"targets": [node.admin.removeprefix("http://")]}]))
+        yield
+        assert "secrets without encryption" in node.run("doctor", "--remote"), "`kaiwa doctor` did not report the fault"
+        node.file.write_text(node.file.read_text() + cluster.encryption)
+        node.run("config", "reload")
+        node.run("cluster", "rotate-key")
+        assert until(lambda: not cluster.fires("KaiwaSecretsNotEncrypted"), OVER_WITHIN) is not None, "the secrets are still unprotected"
+        targets.write_text("[]")
 
 
 def encryption_key_missing(cluster):
@@ -886,6 +904,48 @@ def search_engine_down(cluster):
         reconfigure(node)
 
 
+def mcp_search_fails(cluster):
+    node = cluster.nodes[1]
+    key = node.ask("POST", f"/v1/admin/tenants/{cluster.tenant}/api-keys", {"name": "assistant", "scopes": ["conversations:read"]})
+    headers = {"Authorization": f"Bearer {key['secret']}", "Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+    call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "find_conversations", "arguments": {"text": "order"}}}
+
+    def search():
+        with suppress(OSError):
+            urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{node.api}/mcp", json.dumps(call).encode(), headers), timeout=30).close()
+
+    for _ in search_engine_down(cluster):
+        until(lambda: search() or cluster.fires("KaiwaMcpToolsFailing"), FIRES_WITHIN)
+        yield
+
+
+def responses_not_stored(cluster):
+    node = cluster.nodes[1]
+    key = node.ask("POST", f"/v1/admin/tenants/{cluster.tenant}/api-keys", {"name": "importer", "scopes": ["contacts:write"]})
+    headers = {"Authorization": f"Bearer {key['secret']}", "Content-Type": "application/json", "Idempotency-Key": "acme"}
+    fail(cluster, "idempotency::seal", "return")
+    request = urllib.request.Request(f"http://127.0.0.1:{node.api}/v1/companies", b'{"name": "Acme"}', headers)
+    urllib.request.urlopen(request, timeout=30).close()
+    yield
+    fail(cluster, "idempotency::seal", "off")
+
+
+def token_endpoint_down(cluster):
+    node, tenant = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}"
+    oauth = {"token_url": "http://127.0.0.1:9/token", "client_id": "kaiwa", "client_secret": "client"}
+    node.ask("PUT", f"{tenant}/resources/secret/client", {"value": "sesame", "hosts": ["127.0.0.1"]})
+    node.ask("PUT", f"{tenant}/resources/mcp_server/shop", {"url": "http://127.0.0.1:9/mcp", "oauth": oauth})
+
+    def connect():
+        with suppress(RuntimeError):
+            node.ask("POST", f"{tenant}/mcp-servers/try", {"name": "shop"})
+
+    until(lambda: connect() or cluster.fires("KaiwaOAuthTokenFetchFailing"), FIRES_WITHIN)
+    yield
+    for resource in ("mcp_server/shop", "secret/client"):
+        node.ask("DELETE", f"{tenant}/resources/{resource}")
+
+
 def export_blocked(cluster):
     destination = cluster.folder / "analytics"
     destination.mkdir()
@@ -898,6 +958,11 @@ def export_blocked(cluster):
     assert exported is not None, "the export did not resume"
     for node in cluster.nodes:
         reconfigure(node)
+
+
+def never_backed_up(cluster):
+    yield
+    cluster.nodes[0].run("backup", "create", cluster.folder / "first-backup")
 
 
 def backup_fails(cluster):
@@ -1159,6 +1224,8 @@ def commands_undecryptable(cluster):
 
 # The scenario for each alert. A scenario is a generator that injects a fault, yields until the alert fires, and then applies the fix.
 WALKS = {
+    # Must run first, because its fault is the state of a new cluster.
+    "KaiwaBackupTooOld": never_backed_up,
     # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store and would not start.
     "KaiwaDataCorruption": files_damaged,
     "KaiwaNodeDown": node_down,
@@ -1214,6 +1281,9 @@ WALKS = {
     "KaiwaArchiveDamaged": archive_damaged,
     "KaiwaIndexLagHigh": search_engine_down,
     "KaiwaIndexErrors": search_engine_down,
+    "KaiwaMcpToolsFailing": mcp_search_fails,
+    "KaiwaIdempotentResponsesNotStored": responses_not_stored,
+    "KaiwaOAuthTokenFetchFailing": token_endpoint_down,
     "KaiwaAnalyticsExportLagHigh": export_blocked,
     "KaiwaBackupFailing": backup_fails,
     "KaiwaLogArchiveLagHigh": log_archive_unmounted,
@@ -1249,15 +1319,19 @@ def until(is_so, seconds, every=0.5):
 
 
 def walk(cluster, alert):
-    assert until(lambda: not cluster.fires(alert), OVER_WITHIN) is not None, f"{alert} is firing before its fault was injected"
+    if WALKS[alert] is not never_backed_up:
+        assert until(lambda: not cluster.fires(alert), OVER_WITHIN) is not None, f"{alert} is firing before its fault was injected"
     steps = WALKS[alert](cluster)
     next(steps)
     fired = until(lambda: cluster.fires(alert), FIRES_WITHIN)
+    diagnosed = alert not in DIAGNOSED or until(lambda: alert in cluster.diagnose(), FIRES_WITHIN) is not None
+    if not diagnosed:
+        print(f"{alert}: `kaiwa doctor` did not report the fault", flush=True)
     next(steps, None)
     over = until(lambda: not cluster.fires(alert) and not cluster.wrong(), OVER_WITHIN)
     told = [f"{seconds:.0f} s" if seconds is not None else "TIMED OUT" for seconds in (fired, over)]
     print(f"{alert}: time to fire: {told[0]}, time to resolve: {told[1]}", flush=True)
-    return fired is not None and over is not None
+    return fired is not None and over is not None and diagnosed
 
 
 def main():

@@ -141,6 +141,12 @@ pub fn named(name: &str) -> Option<&'static Kind> {
     all().find(|kind| kind.name == name)
 }
 
+/// Returns whether the fault called `name` works only on a build with failpoints.
+pub fn needs_failpoints(name: &str) -> bool {
+    let mut kinds = [panics::KINDS, sealing::KINDS, sharding::KINDS].into_iter().flatten();
+    name == restart::UPGRADE || kinds.any(|kind| kind.name == name)
+}
+
 /// Picks the node to inject a fault into: the leader with a probability of 60%, otherwise a random running node.
 async fn victim(testbed: &mut Testbed, dice: &mut FaultRng) -> Option<u64> {
     // Drawn even if there is no leader, so that timing does not change the faults that follow.

@@ -179,7 +179,17 @@ fn one(
     found.check_prerequisites()?;
     lab::enter()?;
     lab::raise_priority()?;
-    world::use_kaiwa(sibling_binary("kaiwa")?);
+    // `KAIWA_BIN` may be a release build, which has no failpoints.
+    let needs_failpoints = match only.as_slice() {
+        [] => found.faults.iter().any(|(name, _)| faults::needs_failpoints(name)),
+        names => names.iter().any(|name| faults::needs_failpoints(name)),
+    };
+    let binary = match std::env::var_os("KAIWA_BIN") {
+        Some(path) if !needs_failpoints && failpoints.is_none() => PathBuf::from(path),
+        _ => sibling_binary("kaiwa")?,
+    };
+    eprintln!("{scenario}: testing {}", binary.display());
+    world::use_kaiwa(binary);
     tracing_subscriber::fmt()
         .with_env_filter(
             tracing_subscriber::EnvFilter::try_from_default_env()

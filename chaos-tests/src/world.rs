@@ -42,10 +42,13 @@ pub fn use_kaiwa(binary: PathBuf) {
     let _ = BINARY.set(binary);
 }
 
-/// Returns the path of the `kaiwa` server binary. If [`use_kaiwa`] has not set a path, the first call builds the
-/// workspace and panics if the build fails.
+/// Returns the path of the `kaiwa` server binary. Unless [`use_kaiwa`] or `KAIWA_BIN` has set a path, the first call
+/// builds the workspace and panics if the build fails.
 pub fn kaiwa() -> &'static PathBuf {
     BINARY.get_or_init(|| {
+        if let Some(path) = std::env::var_os("KAIWA_BIN") {
+            return path.into();
+        }
         // Build here so that testing only this package does not use a stale binary. Building the whole workspace with
         // its tests unifies features as `cargo test --workspace` does, which avoids a rebuild.
         let mut build = Command::new(env!("CARGO"));

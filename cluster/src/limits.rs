@@ -140,6 +140,12 @@ pub const DISK_LOW_DIVISOR: u64 = 100;
 pub const DISK_LOW_MIN_BYTES: u64 = 64 << 20;
 /// Upper bound of the low disk space threshold, in bytes.
 pub const DISK_LOW_MAX_BYTES: u64 = 1 << 30;
+
+/// Returns the low disk space threshold of a file system of `total_bytes`, in bytes.
+pub fn disk_low_bytes(total_bytes: u64) -> u64 {
+    (total_bytes / DISK_LOW_DIVISOR).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES)
+}
+
 /// How long a shard must be without a leader before a node that is low on disk space stands for election.
 pub const DISK_LOW_ELECTION_DELAY: Duration = Duration::from_secs(3);
 /// Number of one-second samples kept to estimate the flush latency of a shard's log. The estimate is their median.

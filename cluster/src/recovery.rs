@@ -27,6 +27,7 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
 use crate::storage::{LogPosition, flushed};
+use crate::transport::{NodeId, PeerAddress};
 
 const DIVERGED_PREFIX: &str = "diverged-";
 
@@ -78,6 +79,29 @@ pub fn inspect(config: &Config) -> Result<BTreeMap<ShardId, SurvivingLog>, Recov
         Ok((shard, left))
     });
     left.collect()
+}
+
+/// The owner of a data directory, and the members of its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredIdentity {
+    /// The node that wrote the directory.
+    pub node: NodeId,
+    /// The last known address of each member.
+    pub nodes: BTreeMap<NodeId, PeerAddress>,
+}
+
+/// Reads a data directory's identity without locking or changing it. Returns `None` if it belongs to no cluster.
+///
+/// # Errors
+///
+/// Returns an error if the identity file is unreadable or damaged.
+pub fn stored_identity(data_dir: &Path) -> io::Result<Option<StoredIdentity>> {
+    let folder = data_dir.to_owned();
+    let known = Identity::load(Arc::new(IdentityOnDisk { folder }))?.get();
+    Ok(known.map(|known| StoredIdentity {
+        node: known.node,
+        nodes: known.nodes,
+    }))
 }
 
 /// Makes this stopped node the only member of a new cluster, and returns that cluster's ID. It is safe to repeat after

@@ -17,11 +17,13 @@ mod balance;
 mod campaign;
 mod catch_up;
 mod cluster;
+mod doctor;
 mod drain;
 mod explain;
 mod export;
 mod feed;
 mod import;
+mod join;
 mod mcp;
 mod model;
 mod plan;
@@ -82,7 +84,20 @@ enum Command {
     /// Run a single-node cluster without writing a configuration file, and print a link that creates the owner's account
     Start(start::StartArgs),
     /// Run a node from a configuration file
-    Serve(ServeArgs),
+    Serve {
+        #[command(flatten)]
+        args: ServeArgs,
+        /// Form or join a cluster without `kaiwa cluster init` and `add-node`. List the hosts of the initial nodes,
+        /// separated by commas, in the same order on every node. A cluster of several nodes needs at least two hosts.
+        /// All nodes must use the same ports and first admin key
+        #[arg(long, value_name = "HOST", value_delimiter = ',')]
+        join: Vec<String>,
+    },
+    /// Check a deployment, print a remedy for each problem, and optionally write a support bundle.
+    ///
+    /// The checks of the configuration, certificates and data directory also work while the node is down. The exit code
+    /// is 0 if no check found an error, 1 if one did, and 3 if no node responded.
+    Doctor(doctor::DoctorArgs),
     /// Run the SIP bridge that connects a voice line's phone calls to the cluster.
     ///
     /// The bridge works with Kamailio and rtpengine. It plays hold music, rings agents, and mixes and records calls.
@@ -116,7 +131,7 @@ enum Command {
     /// Lint, compare, apply and roll back a tenant's routing policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// Validate, load, show and export tenants
+    /// Create, validate, load, show and export tenants
     #[command(subcommand)]
     Tenant(tenant::TenantCommand),
     /// Invite people and recover their accounts
@@ -133,11 +148,11 @@ enum Command {
     Campaign(campaign::CampaignArgs),
     /// Print a tenant's event feed in order, as one JSON object per line
     Feed(feed::FeedArgs),
-    /// Import closed conversations with their original timestamps, from a file with one JSON object per line.
+    /// Import contacts, conversations, canned responses and articles from another help desk.
     ///
-    /// Progress goes to standard error. Each line that is not stored is reported on standard output as a JSON object.
-    /// A conversation is stored only once, so run the command again to resume an interrupted import.
-    Import(import::ImportArgs),
+    /// Nothing is sent to customers. Each record is stored only once, so run the command again to resume an interrupted
+    /// import. A report file lists every record that was left out or adapted. The exit code is 1 if a record failed.
+    Import(Box<import::ImportArgs>),
     /// Run a Model Context Protocol (MCP) server on standard input and output.
     ///
     /// The server gives an AI assistant tools that act with the permissions of one agent or supervisor.
@@ -306,7 +321,12 @@ fn run(cli: Cli) -> Result<(), CliError> {
     match cli.command {
         Command::Demo(args) => demo(args),
         Command::Start(args) => start::run(&args),
-        Command::Serve(args) => serve(args, async { Ok(()) }),
+        Command::Serve { args, join } if join.is_empty() => serve(args, async { Ok(()) }),
+        Command::Serve { args, join } => {
+            let joiner = join::Joiner::new(&NodeConfig::load(&args.config)?, &join)?;
+            serve(args, joiner.run())
+        }
+        Command::Doctor(args) => block_on(doctor::run(&args))?,
         Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
         Command::Site(command) => block_on(site::run(command))?,

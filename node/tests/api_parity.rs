@@ -348,7 +348,11 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.does("sue", "macros", json!({"macro": "escalate"})).await;
     chat.compare("snoozed by staff and merged").await;
 
-    let document = chat.nodes.call(Method::GET, "../openapi.json", "", None).await.1;
+    let document = chat
+        .nodes
+        .call(Method::GET, "../openapi.json?strict=true", "", None)
+        .await
+        .1;
     let kinds = &document["components"]["schemas"]["EntryContent"]["discriminator"]["mapping"];
     let mut all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
     // These nodes have no mail server or messaging service.

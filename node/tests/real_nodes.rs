@@ -67,9 +67,10 @@ fn options_with(dir: &Path, nodes: u64, mut place: NodeSetup) -> LocalOptions {
         let name = format!("KAIWA_CLUSTER__ELECTION_{bound}_MS");
         place.environment.insert(name, ms.into());
     }
+    let binary = std::env::var_os("KAIWA_BIN").unwrap_or(env!("CARGO_BIN_EXE_kaiwa").into());
     LocalOptions {
         places: (1..=nodes).map(|id| (id, place.clone())).collect(),
-        ..LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), dir, nodes)
+        ..LocalOptions::new(binary, dir, nodes)
     }
 }
 

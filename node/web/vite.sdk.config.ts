@@ -1,14 +1,13 @@
 import { defineConfig } from "vite";
 
-/** Builds the SDK as ES modules without dependencies, for Node.js and React Native. */
+/** Builds the ES modules of the npm package. `node/sdk/package.py` passes an entry that adds the generated methods. */
 export default defineConfig({
   build: {
     outDir: "dist-sdk",
     emptyOutDir: true,
     target: "es2020",
     minify: false,
-    license: { fileName: "licenses.txt" },
-    lib: { entry: "sdk/index.ts", formats: ["es"] },
+    lib: { entry: { index: process.env.KAIWA_SDK_ENTRY ?? "sdk/client/index.ts" }, formats: ["es"] },
     rolldownOptions: { output: { entryFileNames: "[name].mjs", chunkFileNames: "[name].mjs" } },
   },
 });

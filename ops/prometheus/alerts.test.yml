@@ -371,6 +371,47 @@ tests:
       - { eval_time: 80m, alertname: KaiwaEgressRefused }
       - { eval_time: 80m, alertname: KaiwaAccountEmailFailing }
 
+  - name: lasting failures of token requests and MCP tools fire an alert, but a single one does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_oauth_token_fetches_total{outcome="failed"}', values: '0x4 1x30 2+1x30 32x30' }
+      - { series: 'kaiwa_mcp_tool_calls_total{outcome="failed"}', values: '0x4 1x30 2+1x30 32x30' }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: KaiwaOAuthTokenFetchFailing }
+      - eval_time: 60m
+        alertname: KaiwaOAuthTokenFetchFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Access tokens for an external system cannot be obtained
+              runbook: docs/operators/runbooks.md#kaiwaoauthtokenfetchfailing
+      - { eval_time: 90m, alertname: KaiwaOAuthTokenFetchFailing }
+      - { eval_time: 15m, alertname: KaiwaMcpToolsFailing }
+      - eval_time: 60m
+        alertname: KaiwaMcpToolsFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: MCP tool calls are failing with server errors
+              runbook: docs/operators/runbooks.md#kaiwamcptoolsfailing
+      - { eval_time: 90m, alertname: KaiwaMcpToolsFailing }
+
+  - name: lasting failures to store responses fire an alert, but a single one or large responses do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_idempotent_requests_total{outcome="not_stored"}', values: '0x4 1x30 2+1x30 32x30' }
+      - { series: 'kaiwa_idempotent_requests_total{outcome="too_large"}', values: '0+1x95' }
+    alert_rule_test:
+      - { eval_time: 30m, alertname: KaiwaIdempotentResponsesNotStored }
+      - eval_time: 60m
+        alertname: KaiwaIdempotentResponsesNotStored
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: Responses to requests with an idempotency key cannot be stored
+              runbook: docs/operators/runbooks.md#kaiwaidempotentresponsesnotstored
+      - { eval_time: 90m, alertname: KaiwaIdempotentResponsesNotStored }
+
   - name: repeated quota rejections fire an alert, but a few do not
     interval: 1m
     input_series:
@@ -694,7 +735,47 @@ tests:
               summary: Automation rules of b fail or run late
               runbook: docs/operators/runbooks.md#kaiwaautomationfailing
 
-  - name: a failed or old backup fires an alert, but a failure before the last success does not
+  - name: a missing backup fires an alert after 2 hours, and an old one at the age of 26 hours
+    interval: 5m
+    input_series:
+      - { series: 'kaiwa_ready{job="never"}', values: '1x40' }
+      - { series: 'kaiwa_ready{job="failed"}', values: '1x40' }
+      - { series: 'kaiwa_ready{job="old"}', values: '1x40' }
+      - { series: 'kaiwa_ready{job="late"}', values: '1x40' }
+      - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="failed", outcome="failed"}', values: '10x40' }
+      - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="old", outcome="ok"}', values: '-85200x40' }
+      - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="late", outcome="ok"}', values: '-86400x17 5400x22' }
+    alert_rule_test:
+      - eval_time: 115m
+        alertname: KaiwaBackupTooOld
+      - eval_time: 135m
+        alertname: KaiwaBackupTooOld
+        exp_alerts:
+          - exp_labels: { job: never, severity: ticket }
+            exp_annotations:
+              summary: The cluster has never been backed up, or not for 26 hours
+              runbook: docs/operators/runbooks.md#kaiwabackuptooold
+          - exp_labels: { job: failed, severity: ticket }
+            exp_annotations:
+              summary: The cluster has never been backed up, or not for 26 hours
+              runbook: docs/operators/runbooks.md#kaiwabackuptooold
+      - eval_time: 145m
+        alertname: KaiwaBackupTooOld
+        exp_alerts:
+          - exp_labels: { job: never, severity: ticket }
+            exp_annotations:
+              summary: The cluster has never been backed up, or not for 26 hours
+              runbook: docs/operators/runbooks.md#kaiwabackuptooold
+          - exp_labels: { job: failed, severity: ticket }
+            exp_annotations:
+              summary: The cluster has never been backed up, or not for 26 hours
+              runbook: docs/operators/runbooks.md#kaiwabackuptooold
+          - exp_labels: { job: old, severity: ticket }
+            exp_annotations:
+              summary: The cluster has never been backed up, or not for 26 hours
+              runbook: docs/operators/runbooks.md#kaiwabackuptooold
+
+  - name: a failed backup fires an alert, but a failure before the last success does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="old", outcome="ok"}', values: '-100000x15' }
@@ -708,17 +789,13 @@ tests:
       - eval_time: 10m
         alertname: KaiwaBackupFailing
         exp_alerts:
-          - exp_labels: { job: old, severity: ticket }
-            exp_annotations:
-              summary: The last backup failed, or none has succeeded for 26 hours
-              runbook: docs/operators/runbooks.md#kaiwabackupfailing
           - exp_labels: { job: failed, severity: ticket }
             exp_annotations:
-              summary: The last backup failed, or none has succeeded for 26 hours
+              summary: The last backup failed
               runbook: docs/operators/runbooks.md#kaiwabackupfailing
           - exp_labels: { job: never, severity: ticket }
             exp_annotations:
-              summary: The last backup failed, or none has succeeded for 26 hours
+              summary: The last backup failed
               runbook: docs/operators/runbooks.md#kaiwabackupfailing
 
   - name: widespread transport problems fire alerts, but a few clients on poor networks do not

@@ -413,19 +413,25 @@ groups:
         annotations:
           summary: 'A planning job on {{ $labels.instance }} has been pending for over an hour'
           runbook: docs/operators/runbooks.md#kaiwaplanningjobsdelayed
-      # The threshold of 26 hours suits daily backups. Lower it if you take them more often.
+      # Fires 26 hours after the last success, which suits daily backups, or after 2 hours if there has been none.
+      - alert: KaiwaBackupTooOld
+        expr: >-
+          max by (job) (kaiwa_ready)
+          unless time() - max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="ok"}) < 86400
+        for: 2h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The cluster has never been backed up, or not for 26 hours'
+          runbook: docs/operators/runbooks.md#kaiwabackuptooold
       - alert: KaiwaBackupFailing
         expr: >-
-          time() - max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="ok"}) > 93600
-          or (
-            max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="failed"})
-            unless max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="ok"})
-              > max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="failed"})
-          )
+          max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="failed"})
+          unless max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="ok"})
+            > max by (job) (kaiwa_backup_last_run_timestamp_seconds{outcome="failed"})
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'The last backup failed, or none has succeeded for 26 hours'
+          summary: 'The last backup failed'
           runbook: docs/operators/runbooks.md#kaiwabackupfailing
       - alert: KaiwaLogArchiveLagHigh
         expr: 'max by (job) (kaiwa_log_archive_lag_seconds) > 600'
@@ -479,6 +485,27 @@ groups:
         annotations:
           summary: 'A tenant uses an address that is not allowed'
           runbook: docs/operators/runbooks.md#kaiwaegressrefused
+      - alert: KaiwaOAuthTokenFetchFailing
+        expr: 'sum(increase(kaiwa_oauth_token_fetches_total{outcome="failed"}[15m])) > 0'
+        for: 20m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Access tokens for an external system cannot be obtained'
+          runbook: docs/operators/runbooks.md#kaiwaoauthtokenfetchfailing
+      - alert: KaiwaMcpToolsFailing
+        expr: 'sum(increase(kaiwa_mcp_tool_calls_total{outcome="failed"}[15m])) > 0'
+        for: 20m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'MCP tool calls are failing with server errors'
+          runbook: docs/operators/runbooks.md#kaiwamcptoolsfailing
+      - alert: KaiwaIdempotentResponsesNotStored
+        expr: 'sum(increase(kaiwa_idempotent_requests_total{outcome="not_stored"}[15m])) > 0'
+        for: 20m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Responses to requests with an idempotency key cannot be stored'
+          runbook: docs/operators/runbooks.md#kaiwaidempotentresponsesnotstored
       - alert: KaiwaSecretsNotEncrypted
         expr: 'max(kaiwa_data_keys{state="unwrapped"}) > 0'
         for: 15m

@@ -42,6 +42,10 @@ pub const TRANSCRIPT_OF: &str = "staff.transcript_of";
 /// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
+/// The agent's message that records when they and the caller are connected. It is a symbol so that it needs no
+/// translation.
+pub const CALL_ANSWERED: &str = "☎";
+
 /// The read-only conversation attribute that says how a phone call ended in the IVR. Such a conversation is created
 /// closed, and reports do not count it, because it never entered a queue.
 pub const IVR_OUTCOME: &str = "token.ivr_outcome";

@@ -22,7 +22,7 @@ use crate::settings::{
 };
 
 pub use self::email::{RecordEmail, SendEmail};
-pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry};
+pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport};
 pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
@@ -38,10 +38,11 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// The version of the data format that this build uses for storage and for communication between nodes. It covers
 /// commands and their effects, snapshots, database rows and network frames.
 ///
-/// Builds with different formats refuse each other's data directories, backups and connections. Until the first
-/// release, increment this number whenever the format changes. The tests in `node/tests/frozen_format.rs` and
-/// `routing/tests/scripts.rs` fail until you do. Builds that predate this constant count as format 1.
-pub const FORMAT: u16 = 14;
+/// Builds with different formats refuse each other's data directories, backups and connections. The number is
+/// the same in all 1.x releases, which change the format only by adding a [`VERSION`]. The tests in
+/// `node/tests/frozen_format.rs` and `routing/tests/scripts.rs` enforce this. Builds that predate this constant count as
+/// format 1.
+pub const FORMAT: u16 = 15;
 
 /// The newest version of the replicated log's format that this build supports.
 ///
@@ -78,6 +79,26 @@ pub struct IdempotencyKey {
     pub instance: u64,
     /// The command's sequence number. The client increments it for each new command and reuses it for a retry.
     pub number: u64,
+}
+
+impl IdempotencyKey {
+    /// The upper half of the `number` of an opaque key. No client counts this far.
+    const OPAQUE_TAG: u64 = 0xffff_0001;
+
+    /// Returns the `number` of an opaque key, which stands for a string that a REST client chose. Its `instance` is a
+    /// hash of that string. `fingerprint` is a hash of the request, and is compared instead of the command.
+    pub fn opaque_number(fingerprint: u32) -> u64 {
+        Self::OPAQUE_TAG << 32 | u64::from(fingerprint)
+    }
+
+    /// Returns whether `number` comes from [`Self::opaque_number`].
+    pub fn is_opaque_number(number: u64) -> bool {
+        number >> 32 == Self::OPAQUE_TAG
+    }
+
+    pub(crate) fn is_opaque(&self) -> bool {
+        Self::is_opaque_number(self.number)
+    }
 }
 
 /// A supervisor's change to the routing of one conversation. It takes effect immediately.
@@ -1043,7 +1064,7 @@ pub enum Command {
     },
 
     // ---- history
-    /// Stores closed conversations with their original timestamps.
+    /// Stores contacts, and conversations with their original timestamps.
     Import(Box<Import>),
     /// Adds repeat contacts to the reports.
     CountRepeats(crate::repeats::RepeatBatch),

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::change::ConversationChange;
-use crate::command::{Author, Body, Due, Explanation, Principal, Reader, Role, Schedule, Timer};
+use crate::command::{Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead, StoredFile};
 use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
@@ -366,12 +366,12 @@ pub enum Event {
     Imported {
         /// The new transcript entries.
         entries: Vec<Entry>,
-        /// The conversation, unless more parts follow.
+        /// The conversation, unless it is open or more parts follow.
         closed: Option<Box<ClosedConversation>>,
         /// The customer's rating, with the sequence number of its entry.
         feedback: Option<Box<(Seq, crate::contacts::Feedback)>>,
     },
-    /// An import added data to a contact.
+    /// An import added data to a contact. The last update of each contact sets fields.
     ContactImported(Arc<ContactUpdateRecord>),
     /// A customer made contact or had a conversation resolved. See [`crate::repeats`].
     Marked {
@@ -406,6 +406,13 @@ pub enum Event {
     },
     /// The tenant's records changed.
     Records(crate::records::RecordEvent),
+    /// An open conversation was imported. It follows the [`Event::Imported`] with its last entries.
+    ImportedOpen {
+        /// The conversation.
+        conversation: ConversationId,
+        /// Its customer.
+        customer: CustomerId,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -654,6 +661,31 @@ impl Role {
 
 /// The text that takes the place of redacted content.
 pub const PLACEHOLDER: &str = "[redacted]";
+
+impl From<ImportedEntry> for EntryKind {
+    fn from(entry: ImportedEntry) -> Self {
+        match entry {
+            ImportedEntry::Message { author, body } => Self::Message { author, body },
+            ImportedEntry::Note { by, body } => Self::Note { by, body },
+            ImportedEntry::Joined(agent) => Self::Joined { agent },
+            ImportedEntry::File {
+                author,
+                file,
+                name,
+                media_type,
+                bytes,
+                private,
+            } => Self::File {
+                author,
+                file,
+                name,
+                media_type,
+                bytes,
+                private,
+            },
+        }
+    }
+}
 
 impl EntryKind {
     /// Returns whether the entry can be redacted. Such an entry is encrypted with a key of its own.

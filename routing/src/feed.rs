@@ -92,7 +92,7 @@ pub enum FeedItem {
         /// The hash under which the record was stored.
         number: CustomerNumber,
     },
-    /// A closed conversation was imported. This is the only item for its transcript and its contact.
+    /// A conversation was imported. This is the only item for its transcript.
     Imported {
         /// The imported conversation.
         conversation: ConversationId,
@@ -103,6 +103,11 @@ pub enum FeedItem {
     Review {
         /// The reviewed conversation.
         conversation: ConversationId,
+    },
+    /// An import created or completed a contact or company.
+    CustomerImported {
+        /// The ID of the contact or company.
+        customer: CustomerId,
     },
 }
 
@@ -124,6 +129,7 @@ impl FeedItem {
             | Self::Policy { .. }
             | Self::External(_)
             | Self::Customer { .. }
+            | Self::CustomerImported { .. }
             | Self::CustomerErased { .. } => None,
         }
     }
@@ -185,6 +191,14 @@ impl FeedItem {
             } => Self::Imported {
                 conversation: closed.view.conversation,
             },
+            Event::ImportedOpen { conversation, .. } => Self::Imported {
+                conversation: *conversation,
+            },
+            Event::ContactImported(record) if matches!(record.update, ContactUpdate::Fields(_)) => {
+                Self::CustomerImported {
+                    customer: record.customer.clone(),
+                }
+            }
             Event::External(event) => Self::External(Some(event.clone())),
             Event::CustomerErased { number } => Self::CustomerErased { number: *number },
             Event::Updated { conversation, changes } => Self::Updated {

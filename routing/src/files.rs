@@ -56,6 +56,11 @@ pub enum FileRole {
     /// The file is a [`PendingDownload`](crate::chat::PendingDownload), which determines its author. Its entry has no
     /// effect on the conversation's status or timers.
     Download,
+    /// The file belongs to a conversation that is about to be imported, whose transcript will name it.
+    Imported {
+        /// Whether only staff can see the file.
+        private: bool,
+    },
 }
 
 impl FileRole {
@@ -64,7 +69,9 @@ impl FileRole {
         match self {
             Self::Message | Self::Note => limits::FILE_MAX_BYTES,
             Self::Staged => limits::STAGED_FILE_MAX_BYTES,
-            Self::EmailAttachment(_) | Self::EmailContent | Self::Download => limits::EMAIL_FILE_MAX_BYTES,
+            Self::EmailAttachment(_) | Self::EmailContent | Self::Download | Self::Imported { .. } => {
+                limits::EMAIL_FILE_MAX_BYTES
+            }
         }
     }
 

@@ -222,6 +222,8 @@ pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
 /// How long the idempotency cache keeps a client instance's command results after its last command, in milliseconds
 /// (one day).
 pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
+/// The maximum number of opaque idempotency keys that a tenant keeps. The oldest is evicted first.
+pub const OPAQUE_KEYS_MAX: usize = 1_000_000;
 /// The number of recent items of an agent's event stream that are retained for clients that reconnect.
 pub const AGENT_STREAM_WINDOW: usize = 64;
 /// The maximum number of top candidates that a routing explanation lists.

@@ -29,6 +29,7 @@ mod platform;
 mod presence;
 mod quotas;
 mod report;
+mod request_results;
 mod rows;
 mod snapshot;
 mod timers;
@@ -40,7 +41,7 @@ use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
 pub use moves::{MoveRefusal, ShardMove};
-pub use platform::import::validate_import;
+pub use platform::import::{validate_contact_import, validate_import};
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
@@ -388,8 +389,10 @@ fn finish(
     replaced: Option<&crate::settings::AgentSettings>,
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
-    if let Some(key) = &envelope.key {
-        tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut told);
+    match &envelope.key {
+        Some(key) if key.is_opaque() => tenant.stored.request_results.insert(key, receipt),
+        Some(key) => tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut told),
+        None => {}
     }
     let fed = told.iter().filter_map(FeedItem::of).count() as u64;
     if fed > 0 {
@@ -829,8 +832,19 @@ impl Tenant {
         }
     }
 
+    /// Returns the receipt of the command that was applied under an opaque key, unless it has expired at `at_ms`.
+    ///
+    /// # Errors
+    /// Returns [`Rejection::KeyReused`] if the key belongs to a different request.
+    pub fn request_result(&self, key: &IdempotencyKey, at_ms: Millis) -> Result<Option<Receipt>, Rejection> {
+        self.stored.request_results.get(key, at_ms)
+    }
+
     /// Returns the original receipt if a command with this idempotency key was already applied.
     fn answer(&self, key: &IdempotencyKey, command: &Command, at_ms: Millis) -> Result<Option<Receipt>, Rejection> {
+        if key.is_opaque() {
+            return self.request_result(key, at_ms);
+        }
         match self.stored.windows.get(&(key.principal.clone(), key.instance)) {
             Some(window) => match window.answer(key.number, || CommandFingerprint::of(command))? {
                 // The window may have started over after a skipped restore.

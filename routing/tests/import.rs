@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use routing::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, Import, ImportSummary, ImportedConversation, ImportedEntry,
-    Principal,
+    OpenImport, Principal,
 };
 use routing::event::Event;
+use routing::feed::FeedItem;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants;
 use routing::keys::CustomerNumber;
@@ -15,7 +17,7 @@ use routing::limits::FCR_WINDOW_MS;
 use routing::rejection::Rejection;
 use routing::repeats::{self, Mark, MarkId, Resolution};
 use routing::report::{Metrics, Subject, quarter_hour_of};
-use routing::settings::{Classification, QueueSettings};
+use routing::settings::{AgentSettings, Capacity, Classification, QueueSettings};
 use routing::state::{State, Tenant};
 
 const TENANT: TenantId = TenantId(1);
@@ -89,12 +91,15 @@ fn import(expected: u64, started_at_ms: Millis) -> Command {
             attributes: BTreeMap::new(),
             rating: Some((5, None)),
             contact: Vec::new(),
+            reach: None,
+            open: None,
         }),
     };
     Command::Import(Box::new(Import {
         expected,
         by: admin(),
         conversations: vec![conversation],
+        contacts: Vec::new(),
     }))
 }
 
@@ -240,4 +245,59 @@ fn repeats_of_a_quarter_million_customers_are_counted_once() {
     }
     assert_eq!(repeated, CUSTOMERS / 25);
     assert_eq!(shard.tenant().repeat_progress().checked, last);
+}
+
+#[test]
+fn open_conversation_enters_the_state_silently_and_counts_at_its_original_time() {
+    let mut shard = Shard::new();
+    let settings = AgentSettings {
+        name: "aiko".to_owned(),
+        capacity: Capacity::every_channel(1),
+        ..AgentSettings::default()
+    };
+    shard
+        .apply(Command::PutAgent {
+            agent: AgentId(1),
+            settings,
+        })
+        .unwrap();
+    let cases = [(None, false), (Some(AgentId(1)), false), (Some(AgentId(1)), true)].into_iter();
+    let cases = cases.flat_map(|case| [(case, "email", true), (case, "email", false), (case, "web_chat", true)]);
+    for (number, ((agent, pending), channel, is_answered)) in (0..).zip(cases) {
+        let started_at_ms = FCR_WINDOW_MS + number;
+        let Command::Import(mut batch) = import(number, started_at_ms) else {
+            unreachable!()
+        };
+        let conversation = batch.conversations[0].id;
+        let summary = batch.conversations[0].summary.as_mut().unwrap();
+        (summary.agent, summary.rating, summary.channel) = (agent, None, Channel(channel.to_owned()));
+        summary.first_reply_at_ms.take_if(|_| !is_answered);
+        summary.open = Some(OpenImport {
+            pending,
+            awaiting_reply: !pending,
+            ..OpenImport::default()
+        });
+        let events = shard.apply(Command::Import(batch)).unwrap();
+
+        invariants::check(&shard.0).unwrap();
+        let feed: Vec<_> = events.iter().filter_map(FeedItem::of).collect();
+        assert_eq!(feed, [FeedItem::Imported { conversation }]);
+        let view = shard.tenant().conversation(conversation).unwrap();
+        let status = if pending {
+            ConversationStatus::Pending
+        } else {
+            ConversationStatus::Open
+        };
+        assert_eq!((view.status, view.assignee), (status, agent));
+        let visits = events.iter().find_map(|event| match event {
+            Event::ReportClosed { key, metrics } if matches!(key.subject, Subject::Visits { .. }) => {
+                Some((key.quarter_ms, metrics.visits.arrived, metrics.visits.answered))
+            }
+            _ => None,
+        });
+        assert_eq!(
+            visits,
+            Some((quarter_hour_of(started_at_ms), 1, u64::from(is_answered)))
+        );
+    }
 }

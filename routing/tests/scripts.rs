@@ -90,11 +90,10 @@ fn failover_does_not_change_decisions() {
     }
 }
 
-/// Checks that [`FORMAT`] is incremented whenever the effect of a command or the layout of a snapshot changes.
+/// Checks that the effect of each command and the layout of a snapshot are those of the released [`FORMAT`].
 ///
 /// `format_states.txt` records the state's digest and snapshot hash after each script. Run with `KAIWA_UPDATE=1` to add
-/// lines for new scripts. Existing lines are rewritten only if the format or the log version has changed. If you edit a
-/// script's commands, delete its line.
+/// lines for new scripts. Existing lines are never rewritten, so add a script instead of editing the commands of one.
 #[test]
 fn the_format_identifier_covers_the_state_after_each_script() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -103,7 +102,7 @@ fn the_format_identifier_covers_the_state_after_each_script() {
         format!("# Format {FORMAT}, log version {VERSION}.\n"),
     );
     let recorded = std::fs::read_to_string(&file).expect("format_states.txt is readable");
-    let lines = recorded.strip_prefix(&header).unwrap_or_default().lines();
+    let lines = recorded.lines().skip(1);
     let known: BTreeMap<&str, &str> = lines.filter_map(|line| line.split_once(' ')).collect();
     let (mut current, mut changed) = (header.clone(), Vec::new());
     for name in names(|_| true) {
@@ -120,7 +119,7 @@ fn the_format_identifier_covers_the_state_after_each_script() {
     assert!(
         changed.is_empty(),
         "The state after these scripts has changed: {changed:?}\n\
-         Increment `routing::command::FORMAT`, then run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`."
+         Replicas of a released build would diverge. Make the change depend on `State::version`."
     );
     if current != recorded {
         assert!(

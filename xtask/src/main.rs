@@ -1,4 +1,4 @@
-//! Development tasks: tests, long-running suites, lints and the documentation site.
+//! Development tasks: tests, long-running suites, lints, release artifacts and the documentation site.
 //!
 //! ```sh
 //! cargo xtask test
@@ -51,6 +51,12 @@ enum Task {
     Fix,
     /// Build the documentation site into `target/site`. Installs mdBook
     Docs,
+    /// Build the release artifacts into `target/artifacts`. Pass `--help` for the options
+    #[command(disable_help_flag = true)]
+    Dist {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Build the fault injection harness (`kaiwa-chaos`) and run it with the given arguments
     #[command(disable_help_flag = true)]
     Chaos {
@@ -67,6 +73,9 @@ struct SuiteArgs {
     /// Seed for randomized checks [default: a new one, which is printed]
     #[arg(long)]
     seed: Option<u32>,
+    /// Test this `kaiwa` binary, such as a release build. Checks that need failpoints still use the debug build
+    #[arg(long, value_name = "PATH")]
+    binary: Option<PathBuf>,
     /// List the checks and their commands without running them
     #[arg(long)]
     list: bool,
@@ -133,7 +142,10 @@ fn run(task: Task) -> Result<bool> {
         Task::Test { checks } => return runner::run(&workspace, "test", select(suites::tests(&workspace), &checks)?),
         Task::Suite(args) => return run_suite(&workspace, args),
         Task::Install { suites } => {
-            let checks: Vec<Check> = suites.iter().flat_map(|suite| suite.checks(&workspace, 0)).collect();
+            let checks: Vec<Check> = suites
+                .iter()
+                .flat_map(|suite| suite.checks(&workspace, 0, None))
+                .collect();
             install(&workspace, checks.iter().flat_map(|check| &check.needs))?;
         }
         Task::Lint => {
@@ -147,6 +159,10 @@ fn run(task: Task) -> Result<bool> {
         Task::Docs => {
             install(&workspace, suites::SITE_TOOLS.iter())?;
             workspace.run(&suites::build_site(workspace.target("site")))?;
+        }
+        Task::Dist { arguments } => {
+            install(&workspace, suites::DIST_TOOLS.iter().chain(suites::SDK_TOOLS))?;
+            workspace.run(&suites::build_artifacts().args(arguments))?;
         }
         Task::Chaos { arguments } => {
             workspace.run(&suites::build_binaries())?;
@@ -174,7 +190,12 @@ fn run_suite(workspace: &Workspace, args: SuiteArgs) -> Result<bool> {
         Some(seed) => seed,
         None => SystemTime::now().duration_since(UNIX_EPOCH)?.subsec_nanos(),
     };
-    let mut checks = select(args.suite.checks(workspace, seed), &args.checks)?;
+    let binary = args
+        .binary
+        .map(std::fs::canonicalize)
+        .transpose()
+        .context("cannot find --binary")?;
+    let mut checks = select(args.suite.checks(workspace, seed, binary.as_deref()), &args.checks)?;
     for step in checks.iter_mut().filter_map(|check| check.steps.last_mut()) {
         step.words.extend_from_slice(&args.arguments);
     }

@@ -24,6 +24,8 @@ const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
 const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
 const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
 const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
+const KUBERNETES_SCHEMAS: Prerequisite = PyPi("kubernetes-validate==1.37.0");
+const HELM: Prerequisite = Conda("helm", "kubernetes-helm=4.2.0");
 const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
 const MCP: Prerequisite = PyPi("mcp==2.4.1");
 const LLAMA: [Prerequisite; 2] = [
@@ -39,6 +41,21 @@ const LAB: &[Prerequisite] = &[
 ];
 /// The tools that [`build_site`] needs. Node.js runs the preprocessor in `xtask/docs`.
 pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK];
+/// The tools that `node/sdk/package.py` needs.
+pub(crate) const SDK_TOOLS: &[Prerequisite] = &[
+    NODE,
+    PYTHON,
+    WebPackages,
+    PyPi("datamodel-code-generator==0.118.0 hatchling==1.33.0 unasync==0.6.0"),
+];
+/// The tools that [`build_artifacts`] needs, in addition to [`SDK_TOOLS`].
+pub(crate) const DIST_TOOLS: &[Prerequisite] = &[
+    Debian("dpkg-shlibdeps", "dpkg-dev binutils"),
+    Debian("mmdebstrap", "mmdebstrap debian-archive-keyring"),
+    Debian("umoci", "umoci"),
+    HELM,
+    PyPi("cyclonedx-python-lib[json-validation]==11.14.0"),
+];
 
 /// A named set of checks.
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
@@ -75,14 +92,16 @@ pub(crate) enum Suite {
     Api,
     /// Test abuse limits, isolation, sessions, secrets, redaction and erasure against a running node
     Security,
-    /// Check alerts, dashboards and runbooks against Prometheus, validate the Kubernetes manifests, and run cargo-deny
+    /// Check alerts, dashboards and runbooks against Prometheus, run the Helm chart, the Compose file and `kaiwa doctor`, and run cargo-deny
     Ops,
     /// Fuzz every decoder of external input with libFuzzer
     Fuzz,
     /// Test rolling upgrades, rollbacks and reading data stored in earlier formats
     Upgrade,
-    /// Check the release build, its Debian package, and a running node's CPU instructions per message
+    /// Check the release artifacts, install three hosts by the guide, and count a node's CPU instructions per message
     Release,
+    /// Run chat, email, search and reports for two hours. Needs a release build as `--binary`
+    Soak,
     /// Build the documentation site and the rustdoc output, and check the site's links and search
     Docs,
 }
@@ -103,9 +122,14 @@ impl Suite {
         )
     }
 
-    pub(crate) fn checks(self, workspace: &Workspace, seed: u32) -> Vec<Check> {
-        let suites = Suites { workspace, seed };
-        match self {
+    /// Returns the suite's checks. They test `binary` if it is given, and otherwise build `kaiwa`.
+    pub(crate) fn checks(self, workspace: &Workspace, seed: u32, binary: Option<&Path>) -> Vec<Check> {
+        let suites = Suites {
+            workspace,
+            seed,
+            binary,
+        };
+        let mut checks = match self {
             Self::Smoke => suites.smoke(),
             Self::Chaos => suites.chaos(),
             Self::Failover => suites.failover(),
@@ -126,8 +150,17 @@ impl Suite {
             Self::Fuzz => suites.fuzz(),
             Self::Upgrade => suites.upgrade(),
             Self::Release => suites.release(),
+            Self::Soak => suites.soak(),
             Self::Docs => suites.docs(),
+        };
+        if let Some(binary) = binary {
+            for step in checks.iter_mut().flat_map(|check| &mut check.steps) {
+                step.environment
+                    .entry("KAIWA_BIN")
+                    .or_insert_with(|| binary.display().to_string());
+            }
         }
+        checks
     }
 }
 
@@ -170,6 +203,11 @@ pub(crate) fn tests(workspace: &Workspace) -> Vec<Check> {
 /// Builds `kaiwa` and `kaiwa-chaos` with the same features as the tests, which include failpoints.
 pub(crate) fn build_binaries() -> Step {
     Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-chaos")
+}
+
+/// Builds the tarball, the Debian package, the container image and the other files of a release.
+pub(crate) fn build_artifacts() -> Step {
+    Step::new("python3 ops/release")
 }
 
 /// Builds the documentation site into `directory`.
@@ -221,6 +259,7 @@ fn spec_names(directory: &Path) -> Vec<String> {
 struct Suites<'a> {
     workspace: &'a Workspace,
     seed: u32,
+    binary: Option<&'a Path>,
 }
 
 impl Suites<'_> {
@@ -369,7 +408,7 @@ impl Suites<'_> {
 
     fn web(&self) -> Vec<Check> {
         let steps = ["generate", "typecheck", "lint", "test"].map(|script| self.npm_script(script));
-        let check = Check::new("web", steps).after(build_binaries());
+        let check = self.after_build(Check::new("web", steps));
         vec![check.needs(&[NODE, WebPackages])]
     }
 
@@ -452,7 +491,7 @@ impl Suites<'_> {
     fn voice(&self) -> Vec<Check> {
         let stack = [
             PYTHON,
-            Debian("kamailio", "kamailio"),
+            Debian("kamailio", "kamailio kamailio-tls-modules"),
             Debian("rtpengine", "rtpengine-daemon"),
             Debian("baresip", "baresip-core"),
             Debian("sipp", "sip-tester"),
@@ -475,7 +514,6 @@ impl Suites<'_> {
             topic("desk_phones"),
             topic("carriers"),
             topic("trunks").needs(&[
-                Debian("kamailio", "kamailio kamailio-tls-modules"),
                 Debian("linphonec", "linphone-cli"),
                 Debian("openssl", "openssl"),
                 Debian("espeak-ng", "espeak-ng"),
@@ -581,6 +619,7 @@ impl Suites<'_> {
             self.counterpart("seaweedfs").needs(&[SEAWEEDFS, BOTO3]),
             self.with_binary("duckdb", Step::new("python3 chaos-tests/counterparts/analytics.py"))
                 .needs(&[PYTHON, Conda("duckdb", "duckdb-cli=1.5")]),
+            self.counterpart("importers"),
             stream("nats").needs(&nats),
             stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
             Check::new("capacity-bench", [capacity])
@@ -600,8 +639,37 @@ impl Suites<'_> {
         vec![
             self.with_binary("schemathesis", schemathesis)
                 .needs(&[PYTHON, PyPi("schemathesis==4.32.5")]),
+            self.with_binary("sdk", Step::new("python3 chaos-tests/counterparts/sdk"))
+                .needs(SDK_TOOLS)
+                .needs(&[CHROMIUM, STANDARD_WEBHOOKS, PyPi("mypy==2.5.0")]),
+            self.with_binary(
+                "generated-clients",
+                Step::new("python3 chaos-tests/counterparts/generated_clients"),
+            )
+            .needs(&[
+                PYTHON,
+                NODE,
+                WebPackages,
+                PyPi("openapi-python-client==0.29.1"),
+                Npm("@asyncapi/parser@3.6.6"),
+            ]),
             self.counterpart("scim")
                 .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
+            self.counterpart("sync"),
+            self.counterpart("oauth").needs(&[
+                NODE,
+                WebPackages,
+                PyPi("authlib==1.10.0 requests==2.34.2"),
+                Npm("openid-client@6.9.1"),
+            ]),
+            self.counterpart("mcp_http")
+                .needs(&[NODE, MCP, Npm("@modelcontextprotocol/client@2.6.0")]),
+            self.counterpart("vcon_export").needs(&[
+                // The library declares Python 3.12, but its validation also runs on 3.11.
+                PyPi("--no-deps --ignore-requires-python vcon==0.10.0"),
+                PyPi("authlib==1.10.0 pydash==8.1.0 python-dateutil==2.9.0.post0 requests==2.34.2 uuid6==2024.7.10"),
+                PyPi("ffmpeg==1.4 logger==1.4 mutagen==1.48.1 jsonschema==4.26.0 rfc3339-validator==0.1.4"),
+            ]),
             self.counterpart("webhooks").needs(&verifiers),
             self.counterpart("automation").needs(&verifiers),
         ]
@@ -618,22 +686,27 @@ impl Suites<'_> {
     }
 
     fn ops(&self) -> Vec<Check> {
-        let prometheus = |name, script| {
+        let deploy = |suites: &Self, name: &str| {
+            let script = Step::new(&format!("python3 chaos-tests/deploy/{name}.py"));
+            let needs = [Root, PYTHON, OPENSSL, Debian("ip", "iproute2")];
+            suites.with_binary(name, script).needs(&needs).load(Load::Exclusive)
+        };
+        let prometheus = |suites: &Self, name, script| {
             let script = Step::new(&format!("python3 chaos-tests/dashboards/{script}.py"));
-            self.with_binary(name, script).needs(&[PYTHON, PROMETHEUS])
+            suites.with_binary(name, script).needs(&[PYTHON, PROMETHEUS])
         };
         let tool = |name, line, needs: &[Prerequisite]| {
             Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background)
         };
         vec![
-            prometheus("runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
+            prometheus(&self.with_failpoints(), "runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
             self.counterpart("drain").load(Load::Exclusive),
             self.counterpart("balancer").load(Load::Exclusive),
-            self.counterpart("moves").load(Load::Exclusive),
-            self.counterpart("sharding").load(Load::Exclusive),
+            self.with_failpoints().counterpart("moves").load(Load::Exclusive),
+            self.with_failpoints().counterpart("sharding").load(Load::Exclusive),
             self.counterpart("tenant_balancer").load(Load::Exclusive),
             self.counterpart("flood").load(Load::Exclusive),
-            prometheus("dashboards", "check"),
+            prometheus(self, "dashboards", "check"),
             tool(
                 "alerts",
                 "promtool test rules ops/prometheus/alerts.test.yml",
@@ -641,9 +714,32 @@ impl Suites<'_> {
             ),
             tool(
                 "kubernetes",
-                "kubernetes-validate --kubernetes-version 1.31.0 --strict ops/kubernetes/kaiwa.yaml",
-                &[PYTHON, PyPi("kubernetes-validate==1.37.0")],
+                "python3 chaos-tests/deploy/chart.py",
+                &[PYTHON, HELM, KUBERNETES_SCHEMAS],
             ),
+            tool(
+                "helm-monitoring",
+                "python3 chaos-tests/deploy/monitoring.py",
+                &[
+                    PYTHON,
+                    HELM,
+                    KUBERNETES_SCHEMAS,
+                    PyPi("cloudcoil-models-prometheus-operator==0.80.1.0"),
+                    Extracted("promtool", "prometheus"),
+                ],
+            ),
+            deploy(self, "helm").needs(&[
+                HELM,
+                SEAWEEDFS,
+                Conda("etcd", "etcd=3.4.16"),
+                Conda("kube-apiserver", "kubernetes-server=1.34.3"),
+                Conda("kubectl", "kubernetes-client=1.34.3"),
+            ]),
+            deploy(self, "compose").needs(&[
+                Conda("docker-compose", "docker-compose=5.5.1"),
+                Conda("caddy", "caddy=2.11.2"),
+            ]),
+            deploy(&self.with_failpoints(), "doctor").needs(&[FAKETIME]),
             tool("licenses", "cargo-deny check licenses bans sources", &[CARGO_DENY]),
             tool(
                 "advisories",
@@ -676,7 +772,12 @@ impl Suites<'_> {
             "--package kaiwa --test node",
             "--include-ignored upgrade:: undecodable:: frozen_format:: other_formats::",
         );
-        vec![scenario("upgrade"), scenario("operations"), node]
+        vec![
+            scenario("upgrade"),
+            scenario("operations"),
+            node.env("KAIWA_BIN", self.with_failpoints().kaiwa().display()),
+            self.counterpart("released_data").needs(&[FAKETIME]),
+        ]
     }
 
     fn release(&self) -> Vec<Check> {
@@ -702,16 +803,32 @@ impl Suites<'_> {
                 ])
                 .path(target("debug/kaiwa-stripped")),
         ];
-        let package = Step::new("ops/debian/test").path(target("release/kaiwa"));
+        let artifacts = target("test-artifacts");
+        let build = build_artifacts().args(["--fast", "--binary"]).path(self.kaiwa());
+        let build = build.args(["--output"]).path(artifacts.clone());
+        let on_artifacts = |name: &str, needs: &[Prerequisite]| {
+            let script = Step::new(&format!("python3 chaos-tests/release/{name}.py --artifacts"));
+            self.after_build(Check::new(name, [script.path(artifacts.clone())]))
+                .after(build.clone())
+                .needs(&[&[Root], DIST_TOOLS, SDK_TOOLS, needs].concat())
+                .load(Load::Exclusive)
+        };
         vec![
-            Check::new("package", [package])
-                .after(Step::new("cargo build --release --locked --package kaiwa"))
-                .needs(&[Program("dpkg-deb", "Debian's dpkg")]),
+            on_artifacts("guide", &[Debian("systemd-nspawn", "systemd-container iproute2")]),
+            on_artifacts("artifacts", &[Debian("lintian", "lintian runc skopeo iproute2")]),
             Check::new("instructions", instructions)
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .needs(&[Debian("valgrind", "valgrind binutils")])
                 .load(Load::Exclusive),
         ]
+    }
+
+    fn soak(&self) -> Vec<Check> {
+        let soak = Step::program(self.workspace.target("debug/kaiwa-bench"))
+            .args("capacity --soak 2h --rate 50 --chats 100 --for 115s --out".split(' '))
+            .path(self.workspace.target("soak-report"));
+        let build = Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench");
+        vec![Check::new("mixed", [soak]).after(build).load(Load::Exclusive)]
     }
 
     fn docs(&self) -> Vec<Check> {
@@ -745,10 +862,28 @@ impl Suites<'_> {
         checks.map(|check| check.load(Load::Background)).into()
     }
 
-    /// Returns a step that runs a script of `node/web/package.json` against the debug build of `kaiwa`.
+    /// Returns the path of the binary under test.
+    fn kaiwa(&self) -> PathBuf {
+        self.binary
+            .map_or_else(|| self.workspace.target("debug/kaiwa"), Path::to_owned)
+    }
+
+    /// Returns a builder of checks that ignores `--binary`, because only the debug build has failpoints.
+    fn with_failpoints(&self) -> Self {
+        Self { binary: None, ..*self }
+    }
+
+    /// Makes `check` build `kaiwa` first, unless `--binary` was given.
+    fn after_build(&self, check: Check) -> Check {
+        match self.binary {
+            Some(_) => check,
+            None => check.after(build_binaries()),
+        }
+    }
+
+    /// Returns a step that runs a script of `node/web/package.json` against the binary under test.
     fn npm_script(&self, script: &str) -> Step {
-        Step::new(&format!("npm run --silent --prefix node/web {script} --"))
-            .env("KAIWA_BIN", self.workspace.target("debug/kaiwa").display())
+        Step::new(&format!("npm run --silent --prefix node/web {script} --")).env("KAIWA_BIN", self.kaiwa().display())
     }
 
     /// Returns a check that runs `playwright test <arguments>`.
@@ -756,8 +891,7 @@ impl Suites<'_> {
         // Playwright empties its output directory, so parallel checks cannot share one.
         let output = self.workspace.target("playwright").join(name.replace('/', "-"));
         let run = self.npm_script("e2e").args(arguments.split(' '));
-        Check::new(name, [run.args(["--output"]).path(output)])
-            .after(build_binaries())
+        self.after_build(Check::new(name, [run.args(["--output"]).path(output)]))
             .needs(&[NODE, CHROMIUM, CURL, WebPackages])
     }
 
@@ -770,16 +904,15 @@ impl Suites<'_> {
             .load(Load::Exclusive)
     }
 
-    /// Returns a check that runs the Python script `chaos-tests/counterparts/<name>.py` against the debug build of
-    /// `kaiwa`.
+    /// Returns a check that runs the Python script `chaos-tests/counterparts/<name>.py` against the binary under test.
     fn counterpart(&self, name: &str) -> Check {
         let script = Step::new(&format!("python3 chaos-tests/counterparts/{name}.py"));
         self.with_binary(name, script).needs(&[PYTHON])
     }
 
-    /// Returns a check that builds `kaiwa` in debug mode and runs `script` with `--kaiwa <path to the binary>`.
+    /// Returns a check that runs `script` with `--kaiwa <path of the binary under test>`.
     fn with_binary(&self, name: &str, script: Step) -> Check {
-        let script = script.args(["--kaiwa"]).path(self.workspace.target("debug/kaiwa"));
-        Check::new(name, [script]).after(build_binaries())
+        let script = script.args(["--kaiwa"]).path(self.kaiwa());
+        self.after_build(Check::new(name, [script]))
     }
 }

@@ -27,8 +27,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("protocol", "routing"),
     ("policy", "protocol routing text"),
     ("messaging", "protocol text"),
+    ("mcp", "routing"),
     ("client", "protocol routing"),
-    ("replay", "policy routing"),
+    ("replay", "policy protocol routing"),
+    ("import", "mail policy protocol routing text"),
     ("planning", "policy routing"),
     ("runtime", "cluster policy protocol routing"),
     ("archive", "routing runtime"),
@@ -56,7 +58,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("engagement", "channels engine files mail text webhooks"),
     (
         "server",
-        "analytics api archive automation backup channels engagement engine files gateway identity knowledge quality reports streams voice web webhooks workforce",
+        "analytics api archive automation backup channels engagement engine files gateway identity knowledge mcp quality reports streams voice web webhooks workforce",
     ),
     ("testing", "api archive engine"),
     ("call-control", "routing"),
@@ -65,7 +67,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("demo", "client cluster local-cluster policy protocol routing runtime"),
     (
         "kaiwa",
-        "analytics api archive backup bridge demo engine gateway knowledge nlu planning replay server",
+        "analytics api archive backup bridge demo engine gateway import knowledge mcp nlu planning replay server",
     ),
     (
         "bench",

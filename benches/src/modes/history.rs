@@ -98,7 +98,7 @@ pub(crate) struct HistoryArgs {
     #[arg(long)]
     strict: bool,
     /// Path of the `kaiwa` binary. Defaults to the one in this program's directory
-    #[arg(long)]
+    #[arg(long, env = "KAIWA_BIN")]
     binary: Option<PathBuf>,
     /// Directory for the data, which is kept. A later run continues with its history and results. Defaults to a
     /// temporary directory

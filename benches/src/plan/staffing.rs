@@ -271,5 +271,6 @@ fn call(conversation: ConversationId, rule: &Rule, at_ms: u64, served_ms: u64) -
         story: Vec::new(),
         schedule: None,
         offers_failed: 0,
+        imported_replies: Vec::new(),
     }
 }

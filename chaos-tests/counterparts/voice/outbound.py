@@ -85,8 +85,11 @@ calling_hours = {{ start_time = "09:00", end_time = "20:00", time_zone = "{DAY}"
     def dials(self, name, number, **more):
         return self.post(name, "/v1/calls", number=number, **more)["conversation"]
 
-    def add_contact(self, name, number):
-        return self.post("admin", "/v1/contacts", fields={"name": name}, add_addresses=[{"channel": "voice", "address": number}])["customer"]
+    def add_contact(self, name, number, creator="admin"):
+        """Creates a contact with a verified number. An agent sees the contacts that they created."""
+        customer = self.post(creator, "/v1/contacts", fields={"name": name})["customer"]
+        self.cluster.ask("PATCH", f"/v1/contacts/{customer}", {"add_addresses": [{"channel": "voice", "address": number}]}, self.token("admin"))
+        return customer
 
     def ends(self, name, call, status):
         until("the call has ended", lambda: self.view(call)["phase"] in ("wrap_up", "closed"))

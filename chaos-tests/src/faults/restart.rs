@@ -14,6 +14,7 @@ const NEXT_BUILD: &str = "format::next_build=return";
 /// The Raft log format version that only the simulated next release can read.
 const NEXT_VERSION: u16 = VERSION + 1;
 const VERSION_PATH: &str = "/v1/admin/cluster/version";
+pub(super) const UPGRADE: &str = "upgrade-rolling";
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
@@ -26,7 +27,7 @@ pub(super) const KINDS: &[Kind] = &[
         make: || Box::new(Rolling { restarted: 0 }),
     },
     Kind {
-        name: "upgrade-rolling",
+        name: UPGRADE,
         about: "every node is upgraded to the next build, rolled back and upgraded again; the next version is enabled; \
                 then one node runs the previous build, stops, and resumes with the next build",
         holds: "ABCDEFGHMN",

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -183,6 +183,26 @@ pub(super) fn names(chain: Option<&[CertificateDer<'_>]>) -> Result<Vec<String>,
 /// not issued for `node`.
 pub fn certificate_expiry_unix(node: NodeId, files: &TlsFiles) -> Result<i64, TlsError> {
     Ok(read(node, files)?.not_after_unix)
+}
+
+/// Verifies a node's certificate against its own CA file, as a peer with the same file would now.
+///
+/// # Errors
+///
+/// Returns an error if a file is unreadable, or if the certificate is from another CA, is outside its validity period or
+/// does not allow client authentication.
+pub fn verify_chain(files: &TlsFiles) -> Result<(), TlsError> {
+    let chain = certificates(&files.certificate)?;
+    let mut roots = RootCertStore::empty();
+    for authority in certificates(&files.authority)? {
+        roots.add(authority)?;
+    }
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
+        .build()
+        .map_err(|error| TlsError::Unusable(error.to_string()))?;
+    verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now())?;
+    Ok(())
 }
 
 fn read(node: NodeId, files: &TlsFiles) -> Result<Loaded, TlsError> {

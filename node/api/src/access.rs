@@ -21,7 +21,7 @@ use utoipa::openapi::path::{Operation, PathItem};
 /// The OpenAPI extension in which a route declares its [`Requirement`].
 pub(crate) const PERMISSION_EXTENSION: &str = "x-permission";
 /// The prefix of the routes that administer one workspace.
-const WORKSPACE_PREFIX: &str = "/v1/admin/tenants/{tenant}";
+pub(crate) const WORKSPACE_PREFIX: &str = "/v1/admin/tenants/{tenant}";
 
 /// One of a node's two HTTP listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

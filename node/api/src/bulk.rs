@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::JsonBody;
+use engine::service::records::Batch;
 use engine::service::request_key::RequestKey;
 use engine::service::update::update_conversation;
 use engine::{AppState, Reply};
 use futures::{StreamExt, stream};
 use protocol::update::ConversationUpdate;
+use routing::command::IdempotencyKey;
 use routing::ids::ConversationId;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -99,6 +101,14 @@ pub async fn update_many(
         update,
     }): JsonBody<BulkUpdateRequest>,
 ) -> Reply<BulkUpdateResponse> {
+    if IdempotencyKey::is_opaque_number(key.number) {
+        // The updates have keys of their own, so an empty write binds the request's key.
+        let binding = Some(identity.key(key.instance, key.number));
+        state
+            .records(identity.tenant)
+            .commit_once(Batch::default(), binding)
+            .await?;
+    }
     let mut seen = BTreeSet::new();
     conversations.retain(|id| seen.insert(*id));
     let (state, identity, update) = (&state, &identity, &update);

@@ -7,6 +7,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::PathParams;
+use engine::service::privacy::ExportedRecord;
 use engine::service::reads::visible_entries;
 use engine::service::{commands, privacy};
 use engine::{AppState, query};
@@ -47,6 +48,8 @@ pub struct ContactExport {
     /// The events that other systems posted about the contact or these conversations, oldest first. They are stored for
     /// seven days.
     pub events: Vec<ExportedEvent>,
+    /// The entries for the contact's verified phone numbers in call campaigns and the do-not-call list.
+    pub records: Vec<ExportedRecord>,
 }
 
 /// An event from another system in the export of a contact.
@@ -142,7 +145,8 @@ impl ExportedFeedback {
 /// Exports everything that is stored about a contact.
 ///
 /// The download contains the profile and every conversation that the caller may see, with transcripts, links to files
-/// and feedback. It also has the events that other systems posted about them. The export is recorded in the audit log.
+/// and feedback. It also has the events that other systems posted about them, and their entries in call lists.
+/// The export is recorded in the audit log.
 ///
 /// # Errors
 /// Returns `unknown_customer` if the contact does not exist, and `too_large` if the transcripts and events exceed 64 MiB.
@@ -197,6 +201,7 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
         conversations.push(export_conversation(state, identity, view, &mut remaining).await?);
     }
     let events = export_events(state, identity.tenant, customers, &views, remaining).await?;
+    let records = privacy::export_contact_records(state, identity, &contact).await?;
     let headers = [
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contact.json\""),
         (header::CACHE_CONTROL, "no-store"),
@@ -208,6 +213,7 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
             contact,
             conversations,
             events,
+            records,
         }),
     )
         .into_response())

@@ -7,7 +7,7 @@ use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::JsonBody;
 use engine::query::customers::Profile;
-use engine::service::addresses::PhoneNumbers;
+use engine::service::addresses::{PhoneNumbers, is_email};
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::{AppState, Reply, query};
@@ -25,7 +25,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::companies;
-use crate::contact_input::{EMAIL, PHONE_CHANNELS, is_email};
+use crate::contact_input::{EMAIL, PHONE_CHANNELS};
 use crate::customers::{ContactValidator, commit_updates};
 
 /// The size at which pending updates are committed. It leaves room in the command for the largest possible row.

@@ -96,7 +96,9 @@ pub struct StartBody {
 /// The result of starting a conversation.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StartConversationResponse {
-    /// The acknowledgment of the request. Its `conversation` field contains the conversation's ID.
+    /// The ID of the conversation.
+    pub id: ConversationId,
+    /// The acknowledgment of the request.
     pub receipt: ReceiptBody,
     /// The conversation. `null` if it could not be read or is not visible to the caller.
     pub conversation: Option<Conversation>,
@@ -214,7 +216,11 @@ pub async fn start(
     Ok((
         status,
         location,
-        axum::Json(StartConversationResponse { receipt, conversation }),
+        axum::Json(StartConversationResponse {
+            id,
+            receipt,
+            conversation,
+        }),
     )
         .into_response())
 }

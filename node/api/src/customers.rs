@@ -16,7 +16,7 @@ use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::{AppState, Reply};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use protocol::attribute::origin::Verification;
 use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
@@ -111,7 +111,7 @@ pub enum ContactSort {
 }
 
 /// The stored profile of a customer.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize, ToSchema)]
 pub struct Contact {
     /// The contact's primary customer ID.
     pub customer: String,
@@ -529,7 +529,8 @@ pub async fn get(
 
 /// Updates a contact's fields and addresses.
 ///
-/// If you can see all contacts, the contact is created if it does not exist.
+/// If you can see all contacts, the contact is created if it does not exist. Returns the updated contact. Without
+/// `contacts:read`, only its `customer` field is filled in.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `unknown_field` if a field is not defined for the tenant,
@@ -538,7 +539,7 @@ pub async fn get(
 #[utoipa::path(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ReceiptBody)),
+    responses((status = 200, body = Contact)),
     extensions(("x-permission" = json!("contacts:write")))
 )]
 pub async fn patch(
@@ -547,7 +548,7 @@ pub async fn patch(
     key: RequestKey,
     PathParams(customer): PathParams<String>,
     JsonBody(news): JsonBody<ContactUpdateRequest>,
-) -> Reply<ReceiptBody> {
+) -> Reply<Contact> {
     let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
     // `commit_updates` checks the contact of each update, and an empty request has no updates.
@@ -565,7 +566,19 @@ pub async fn patch(
             updates.extend(removals.iter().map(|update| (id.clone(), update.clone())));
         }
     }
-    commit_updates(&state, &identity, key, updates).await
+    let axum::Json(receipt) = commit_updates(&state, &identity, key, updates).await?;
+    let id_only = Contact {
+        customer: customer.0.clone(),
+        ..Contact::default()
+    };
+    if !identity.has(Permission::ContactsRead) {
+        return Ok(axum::Json(id_only));
+    }
+    match profile(&state, &identity, customer.0).await {
+        // An update that sets nothing creates no contact.
+        Err(problem) if problem.status == 404 && !receipt.repeated => Ok(axum::Json(id_only)),
+        found => Ok(axum::Json(found?.into())),
+    }
 }
 
 /// Returns the part of an update that removes fields or an address, if any.

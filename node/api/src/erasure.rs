@@ -24,6 +24,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::customers::profile;
+use crate::idempotency::erase_contact_responses;
 
 /// Returns the routes that erase contacts and conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -165,6 +166,7 @@ async fn erase_all(
     let (mut views, mut kept_blocklist_entries) = (0, Vec::new());
     if let Some(contact) = contact {
         privacy::erase_contact_records(state, identity.tenant, contact).await?;
+        erase_contact_responses(state, identity.tenant).await?;
         views = references::delete_views(state, identity, contact, customers).await?;
         kept_blocklist_entries = references::prune_blocklist(state, identity, contact, customers).await?;
     }

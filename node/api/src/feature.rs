@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
+use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
 use engine::{AppState, Feature};
@@ -10,11 +11,12 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::health::{self, NodeControl};
+use crate::idempotency::ResponseExpiry;
 use crate::reports::wallboard::WallboardCache;
 use crate::{
-    admin, bulk, companies, contact_blocking, contact_csv, contact_export, contact_import, conversations, customers,
-    directory, erasure, handling, holds, me, mentions, messages, openapi, participants, reports, resources, search,
-    snooze, tags, triage, views,
+    admin, bulk, changes, companies, contact_blocking, contact_csv, contact_export, contact_import, conversations,
+    customers, directory, erasure, handling, holds, me, mentions, messages, openapi, participants, reports, resources,
+    search, snooze, tags, triage, views,
 };
 
 /// The node feature that provides the core REST API.
@@ -43,6 +45,10 @@ impl Feature for ApiFeature {
         vec![Dependency::on::<Arc<dyn ChannelDrivers>>()]
     }
 
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(ResponseExpiry(state.clone()))]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         conversations::routes()
             .merge(messages::routes())
@@ -56,6 +62,7 @@ impl Feature for ApiFeature {
             .merge(search::routes())
             .merge(views::routes())
             .merge(bulk::routes())
+            .merge(changes::routes())
             .merge(directory::routes())
             .merge(resources::routes())
             .merge(customers::routes())
@@ -67,6 +74,7 @@ impl Feature for ApiFeature {
             .merge(holds::routes())
             .merge(contact_export::routes())
             .merge(reports::routes())
+            .routes(routes!(openapi::asyncapi_json))
             .merge(on_both_listeners())
     }
 

@@ -87,9 +87,9 @@ pub struct MessageBody {
 ///
 /// # Errors
 /// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller. Returns
-/// `too_large` if the message is too long. For staff, returns `wrong_state` if the conversation is closed,
-/// `not_permitted` or `not_a_participant` if the caller may not write to the customer, and `stale_epoch` if `epoch` is
-/// not the current epoch.
+/// `too_large` if the message is too long. For staff, returns `wrong_state` if the conversation is closed or is a phone
+/// call or voicemail, `not_permitted` or `not_a_participant` if the caller may not write to the customer, and
+/// `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/messages", tag = "messages", request_body = MessageBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),

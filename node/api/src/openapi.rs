@@ -1,8 +1,15 @@
-//! Generates the OpenAPI document from the route definitions.
+//! Generates the OpenAPI and AsyncAPI documents from the route and frame definitions.
+//!
+//! Each document has two forms. The *strict* form describes exactly what this version accepts and sends. The
+//! *extensible* form is served by default. It also allows the fields, enum values and variants of later versions.
 
+mod asyncapi;
 mod connections;
 mod exact;
+mod extensible;
 mod messages;
+mod names;
+pub mod schemas;
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,17 +18,18 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::Feature;
+use engine::http::input::QueryParams;
 use protocol::access::{Permission, Requirement};
 use runtime::problem::{FieldProblem, MEDIA_TYPE, Problem};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn, PathItem};
+use utoipa::IntoParams;
+use utoipa::openapi::path::{Operation, PathItem};
 use utoipa::openapi::security::{
-    ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme,
+    ApiKey, ApiKeyValue, ClientCredentials, Flow, HttpAuthScheme, HttpBuilder, OAuth2, Scopes, SecurityRequirement,
+    SecurityScheme,
 };
-use utoipa::openapi::{
-    ComponentsBuilder, ContentBuilder, Info, ObjectBuilder, OpenApi, OpenApiBuilder, Ref, RefOr, Required,
-    ResponseBuilder, Type,
-};
+use utoipa::openapi::{ComponentsBuilder, ContentBuilder, Info, OpenApi, OpenApiBuilder, Ref, RefOr, ResponseBuilder};
 
 use crate::access::{Port, administers_workspace, operations, requirement_of};
 use crate::admin;
@@ -33,6 +41,10 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     reports and the cluster.\n\n\
     **Conventions.** Field names use `snake_case`. Fields that end in `_ms` are durations in milliseconds or timestamps in Unix \
     milliseconds. IDs are prefixed strings, such as `conv_…`, `agt_…`, `que_…` and `ten_…`. Unknown request fields are rejected.\n\n\
+    **Compatibility.** Later 1.x versions add operations, fields, enum values, event types and kinds of entries. Clients must \
+    ignore those that they do not know.\n\n\
+    **Other protocols.** `/asyncapi.json` describes the WebSocket at `/v1/ws`. SCIM (`/scim/v2/{tenant}`), OAuth (`/oauth/token`) and \
+    MCP (`/mcp`) follow their own standards, and describe themselves through those standards' discovery mechanisms.\n\n\
     **Permissions.** Each operation states what it requires in `x-permission`: any one of the listed permissions, `customer`, \
     `staff` (a signed-in member), `authenticated` (any credential), `operator` (the admin key, on the admin port) or `public`.\n\n\
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
@@ -41,155 +53,19 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     operations (`/v1/admin/cluster/…`), contact import and erasure are exceptions. They are applied in steps and can be incomplete \
     after an error such as `not_finished`. Repeat the request to complete them. A call recording stays stored even if its \
     transcription fails.\n\n\
-    **Idempotency.** You can safely retry a request that has an `Idempotency-Key` header on any node. The retry returns the \
-    original response.";
+    **Idempotency.** If an operation lists the `Idempotency-Key` header, you can retry it with the same key on any node for 24 hours. \
+    A different request with that key fails with `idempotency_key_reused`. Other operations ignore the header.";
 
-/// The routes that do not accept an `Idempotency-Key` header even though their HTTP method normally would. Each entry
-/// is a path, optionally preceded by a method.
-///
-/// The key only applies to requests that submit a single command to a tenant's log. These routes are instead read-only,
-/// naturally idempotent (metadata changes and erasure), or resumable by other means (uploads).
-const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
-    "/v1/surveys/{token}",
-    "/v1/call-campaigns/{campaign}/next",
-    "/v1/call-campaigns/{campaign}/contacts",
-    "/v1/call-campaigns/{campaign}/contacts/{entry}",
-    "/v1/call-campaigns/{campaign}/contacts/{entry}/call",
-    "/v1/call-campaigns/{campaign}/contacts/{entry}/outcome",
-    "/v1/do-not-call",
-    "/v1/do-not-call/remove",
-    "/v1/conversations/{conversation}/external-party",
-    "/v1/me/orders",
-    "/v1/me/profile",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/profile",
-    "/v1/admin/tenants/{tenant}/contacts/{customer}/orders",
-    "/v1/reports/replay",
-    "/v1/admin/tenants/{tenant}/reports/replay",
-    "/v1/admin/tenants/{tenant}/move",
-    "/v1/admin/tenants/{tenant}/placement",
-    "/v1/admin/tenants/{tenant}/policy/try",
-    "/v1/admin/tenants/{tenant}/automation/dry-run",
-    "/v1/events",
-    "/v1/quality/calibrations/{conversation}",
-    "/v1/quality/calibrations/{conversation}/answers",
-    "/v1/quality/calibrations/{conversation}/close",
-    "/v1/quality/reviews/{conversation}",
-    "/v1/quality/reviews/{conversation}/acknowledge",
-    "/v1/quality/reviews/{conversation}/dispute",
-    "/v1/quality/reviews/{conversation}/resolve",
-    "/v1/workforce/adjustments",
-    "/v1/workforce/agents",
-    "/v1/workforce/forecasts/{id}",
-    "/v1/workforce/history/import",
-    "/v1/workforce/jobs/{id}/cancel",
-    "/v1/workforce/me/calendar",
-    "/v1/workforce/me/preferences",
-    "/v1/workforce/me/requests/{id}/response",
-    "/v1/workforce/predictions/{id}",
-    "/v1/workforce/requests/{id}/decision",
-    "/v1/workforce/schedules/{id}",
-    "/v1/workforce/schedules/{id}/publish",
-    "/v1/workforce/schedules/{id}/unpublish",
-    "/v1/workforce/settings",
-    "/v1/workforce/staffing-plans/{id}",
-    "/v1/admin/tenants/{tenant}/holiday-import",
-    "/v1/admin/tenants/{tenant}/report-schedules/{name}/send",
-    "/v1/admin/tenants/{tenant}/retention/preview",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/token",
-    "/v1/widgets/{tenant}/{widget}",
-    "DELETE /v1/conversations/{conversation}",
-    "DELETE /v1/contacts/{customer}",
-    "DELETE /v1/admin/tenants/{tenant}/contacts/{customer}",
-    "/v1/conversations/{conversation}/files",
-    "/v1/files/{file}",
-    "/v1/articles/search",
-    "/v1/articles/votes",
-    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}",
-    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/draft",
-    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/publish",
-    "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/unpublish",
-    "/v1/admin/tenants/{tenant}/knowledge/images",
-    "/v1/admin/tenants/{tenant}/knowledge/images/{id}",
-    "/v1/translations",
-    "/v1/conversations/{conversation}/ai-decisions",
-    "/v1/admin/tenants/{tenant}/ai-agents/try",
-    "/v1/admin/tenants/{tenant}/llm-providers/try",
-    "/v1/admin/tenants/{tenant}/mcp-servers/try",
-    "/v1/admin/tenants/{tenant}/articles/search",
-    "/v1/admin/tenants/{tenant}/intents/try",
-    "/v1/admin/tenants/{tenant}/flows/try",
-    "/v1/admin/tenants/{tenant}/flows/try-call",
-    "/v1/admin/tenants/{tenant}/ivr-recordings/{name}",
-    "/v1/voice-lines/{tenant}/{line}/ivr",
-    "/v1/voice-lines/{tenant}/{line}/prompts",
-    "/v1/admin/tenants/{tenant}/flows/validate",
-    "/v1/admin/tenants/{tenant}/bot-drafts/{name}",
-    "/v1/admin/tenants/{tenant}/translations",
-    "/v1/conversations/{conversation}/softphone",
-    "/v1/voice-lines/{tenant}/{line}/calls",
-    "/v1/voice-lines/{tenant}/{line}/heartbeat",
-    "/v1/admin/tenants/{tenant}/voice-lines/{name}/test-call",
-    "/v1/voice-lines/{tenant}/{line}/files",
-    "/v1/voice-lines/{tenant}/{line}/voicemails",
-    "/v1/conversations/{conversation}/recording",
-    "/v1/admin/tenants/{tenant}/speech/try",
-    "/v1/admin/tenants/{tenant}",
-    "/v1/admin/tenants/{tenant}/keys/{kid}",
-    "/v1/admin/tenants/{tenant}/login",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/access",
-    "/v1/admin/tenants/{tenant}/policy/lint",
-    "/v1/admin/tenants/{tenant}/policy/unroutable",
-    "/v1/me/sso",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/sso",
-    "/v1/channels/{tenant}/{channel}",
-    "/v1/conversations/{conversation}/integration/notes",
-    "/v1/sms/segments",
-    "PUT /v1/contacts/{customer}/hold",
-    "/v1/contacts/{customer}/block",
-    "/v1/contact-import",
-    "/v1/companies/{company}",
-    "/v1/conversations/{conversation}/entries/{seq}/redact",
-    "/v1/admin/tenants/{tenant}/mailboxes/{name}",
-    "/v1/admin/tenants/{tenant}/mailboxes/{name}/check",
-    "/v1/admin/tenants/{tenant}/mailboxes/{name}/dkim",
-    "/v1/admin/tenants/{tenant}/mailboxes/{name}/sign-in",
-    "/v1/admin/tenants/{tenant}/mailboxes/{name}/test",
-    "/v1/admin/tenants/{tenant}/messaging-accounts/{name}",
-    "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/check",
-    "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/problems",
-    "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/webhook",
-    "/v1/admin/tenants/{tenant}/quotas",
-    "/v1/admin/tenants/{tenant}/import/conversations",
-    "/v1/admin/tenants/{tenant}/search-index/rebuild",
-];
-
-/// The path prefixes of the routes for accounts, sessions and API keys. These change the cluster metadata instead of a
-/// tenant's log, so they do not accept an `Idempotency-Key` header either.
-const CREDENTIAL_ROUTES: &[&str] = &[
-    "/v1/invitations/",
-    "/v1/login/",
-    "/v1/logout",
-    "/v1/me/passkeys",
-    "/v1/me/password",
-    "/v1/me/recovery-codes",
-    "/v1/me/sessions",
-    "/v1/me/totp",
-    "/v1/password-reset",
-    "/v1/session/",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/email",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/password-reset",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/second-factors",
-    "/v1/admin/tenants/{tenant}/agents/{agent}/sessions",
-    "/v1/admin/tenants/{tenant}/api-keys",
-    "/v1/admin/tenants/{tenant}/invitations",
-];
-
-/// The OpenAPI document of a set of features. It is built on first use, to keep startup fast.
+/// The API descriptions of a set of features. Each is built on first use, to keep startup fast.
 pub struct OpenApiSpec {
     features: Vec<Arc<dyn Feature>>,
     /// The port whose routes are listed, or `None` for both.
     port: Option<Port>,
-    document: OnceLock<(Value, Bytes)>,
+    document: OnceLock<Value>,
+    /// The serialized OpenAPI documents, indexed by whether they are strict.
+    openapi_json: [OnceLock<Bytes>; 2],
+    /// The serialized AsyncAPI documents, indexed in the same way.
+    asyncapi_json: [OnceLock<Bytes>; 2],
 }
 
 impl OpenApiSpec {
@@ -200,6 +76,8 @@ impl OpenApiSpec {
             features,
             port: None,
             document: OnceLock::new(),
+            openapi_json: Default::default(),
+            asyncapi_json: Default::default(),
         }
     }
 
@@ -211,36 +89,72 @@ impl OpenApiSpec {
         }
     }
 
-    fn built(&self) -> &(Value, Bytes) {
+    /// Returns the strict OpenAPI document, building it on the first call.
+    pub fn document(&self) -> &Value {
         self.document.get_or_init(|| {
             let routes = admin::resources::per_kind(json!(build(&self.features, self.port)));
             let mut document = exact::refine(messages::describe(routes));
             if self.port != Some(Port::Admin) {
                 connections::describe(&mut document);
             }
-            let json = document.to_string().into();
-            (document, json)
+            names::assign(&mut document);
+            document
         })
     }
 
-    /// Returns the OpenAPI document as JSON, building it on the first call.
-    pub fn document(&self) -> &Value {
-        &self.built().0
+    /// Returns a copy of the OpenAPI document in the given form.
+    pub fn openapi(&self, form: SchemaForm) -> Value {
+        match form.strict {
+            true => self.document().clone(),
+            false => extensible::from_strict(self.document()),
+        }
     }
+
+    /// Returns the AsyncAPI document of the WebSocket protocol in the given form.
+    pub fn asyncapi(&self, form: SchemaForm) -> Value {
+        asyncapi::from_openapi(&self.openapi(form))
+    }
+}
+
+/// The form of an API description. The default is the extensible form.
+#[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SchemaForm {
+    /// Whether the schemas allow only the enum values and variants of this version. Use this for validation. By default
+    /// they also allow those of later versions, so that generated clients keep working after an upgrade.
+    #[serde(default)]
+    pub strict: bool,
 }
 
 /// Retrieves the OpenAPI document of the routes that this port serves.
 #[utoipa::path(
-    get, path = "/openapi.json", tag = "health",
+    get, path = "/openapi.json", tag = "health", params(SchemaForm),
     responses((status = 200, description = "An OpenAPI 3.1 document.", body = Value)),
     extensions(("x-permission" = json!("public")))
 )]
-pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) -> Response {
-    (
-        [(header::CONTENT_TYPE, "application/json")],
-        description.built().1.clone(),
-    )
-        .into_response()
+pub async fn document_json(
+    Extension(spec): Extension<Arc<OpenApiSpec>>,
+    QueryParams(form): QueryParams<SchemaForm>,
+) -> Response {
+    cached_json(&spec.openapi_json[usize::from(form.strict)], || spec.openapi(form))
+}
+
+/// Retrieves the AsyncAPI document of the WebSocket protocol.
+#[utoipa::path(
+    get, path = "/asyncapi.json", tag = "health", params(SchemaForm),
+    responses((status = 200, description = "An AsyncAPI 3.0 document.", body = Value)),
+    extensions(("x-permission" = json!("public")))
+)]
+pub async fn asyncapi_json(
+    Extension(spec): Extension<Arc<OpenApiSpec>>,
+    QueryParams(form): QueryParams<SchemaForm>,
+) -> Response {
+    cached_json(&spec.asyncapi_json[usize::from(form.strict)], || spec.asyncapi(form))
+}
+
+fn cached_json(cache: &OnceLock<Bytes>, build: impl FnOnce() -> Value) -> Response {
+    let body = cache.get_or_init(|| build().to_string().into()).clone();
+    ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 fn build(features: &[Arc<dyn Feature>], port: Option<Port>) -> OpenApi {
@@ -269,6 +183,13 @@ fn build(features: &[Arc<dyn Feature>], port: Option<Port>) -> OpenApi {
         .security_scheme(
             "api_key",
             SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build()),
+        )
+        .security_scheme(
+            "oauth",
+            SecurityScheme::OAuth2(OAuth2::with_description(
+                [Flow::ClientCredentials(ClientCredentials::new("/oauth/token", Scopes::new()))],
+                "The client ID and secret are those of an API key. An optional `scope` lists some of the key's permissions.",
+            )),
         )
         .security_scheme(
             "session",
@@ -324,7 +245,7 @@ fn secure(operation: &mut Operation, on_public: bool, on_admin: bool) {
         {
             vec!["token", "session"]
         }
-        _ => vec!["token", "session", "api_key"],
+        _ => vec!["token", "session", "api_key", "oauth"],
     };
     if on_admin {
         schemes.extend(["admin_key", "admin_key_header"]);
@@ -342,10 +263,9 @@ fn secure(operation: &mut Operation, on_public: bool, on_admin: bool) {
     }
 }
 
-/// Fills in the fields that every OpenAPI operation needs: the operation ID, the error response and the
+/// Fills in the fields that every OpenAPI operation needs: the error response and the
 /// `Idempotency-Key` header.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
-    operation.operation_id = Some(operation_id(path, method));
     operation
         .responses
         .responses
@@ -363,47 +283,11 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
             response.description = words.to_owned();
         }
     }
-    let admin = path.starts_with("/v1/admin/");
     if path.starts_with("/v1/") {
         // An empty requirement states that a public route needs no credential.
         operation
             .security
             .get_or_insert_with(|| vec![SecurityRequirement::default()]);
     }
-    let route = format!("{method} {path}");
-    let has_key = !WITHOUT_IDEMPOTENCY_KEY
-        .iter()
-        .any(|without| [path, &route].contains(without))
-        && !CREDENTIAL_ROUTES.iter().any(|prefix| path.starts_with(prefix));
-    let to_a_tenant = path.starts_with("/v1/") && (!admin || path.starts_with("/v1/admin/tenants/"));
-    if to_a_tenant && !["GET", "HEAD"].contains(&method) && has_key {
-        let key = ParameterBuilder::new()
-            .name("Idempotency-Key")
-            .parameter_in(ParameterIn::Header)
-            .required(Required::False)
-            .description(Some(
-                "A key that makes retries safe, in the form `<instance>-<number>`. `instance` is a random integer that identifies the client, and `number` increases with each new request.",
-            ))
-            .schema(Some(
-                ObjectBuilder::new()
-                    .schema_type(Type::String)
-                    .pattern(Some("^[0-9]{1,19}-[0-9]{1,19}$")),
-            ))
-            .build();
-        operation.parameters.get_or_insert_default().push(key.into());
-    }
-}
-
-/// Derives a unique operation ID from a route. For example, `GET /v1/me` becomes `get_me`.
-fn operation_id(path: &str, method: &str) -> String {
-    let words = path
-        .trim_start_matches("/v1")
-        .split(|c: char| !c.is_ascii_alphanumeric())
-        .filter(|word| !word.is_empty());
-    let mut id = method.to_ascii_lowercase();
-    for word in words {
-        id.push('_');
-        id.push_str(word);
-    }
-    id
+    crate::idempotency::describe(method, path, operation);
 }

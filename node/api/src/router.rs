@@ -16,6 +16,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::access::{AccessRules, Port, administers_workspace, enforce, unknown_route};
 use crate::feature::on_both_listeners;
+use crate::idempotency::{Modes, deduplicate};
 use crate::openapi::OpenApiSpec;
 
 /// The REST routers of a node.
@@ -36,9 +37,10 @@ impl Routers {
                 .fold(OpenApiRouter::new(), OpenApiRouter::merge)
                 .split_for_parts()
         };
-        let (public, public_api) = merged(|feature| feature.public_routes());
-        let (admin, admin_api) = merged(|feature| feature.admin_routes());
+        let (public, mut public_api) = merged(|feature| feature.public_routes());
+        let (admin, mut admin_api) = merged(|feature| feature.admin_routes());
         let (shared, shared_api) = on_both_listeners().split_for_parts();
+        let modes = Arc::new(Modes::new([&mut public_api, &mut admin_api]));
         let public_rules = AccessRules::new(Port::Public)
             .with(public_api, |_, _| true)
             .with(admin_api.clone(), administers_workspace);
@@ -48,6 +50,7 @@ impl Routers {
         let router = |port: Port, routes: Router<AppState>, rules: AccessRules| -> Router {
             routes
                 .fallback(move |uri: Uri| async move { unknown_route(uri.path(), port) })
+                .layer(from_fn_with_state((modes.clone(), state.clone()), deduplicate))
                 .layer(from_fn_with_state((Arc::new(rules), state.clone()), enforce))
                 .layer(Extension(Arc::new(OpenApiSpec::for_port(features.to_vec(), port))))
                 .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))

@@ -13,7 +13,7 @@ pub(crate) mod notices;
 pub mod recordings;
 pub(crate) mod talk;
 pub mod turn;
-mod webhook;
+pub(crate) mod webhook;
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

@@ -6,6 +6,7 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::service::classify::Labeler;
 use engine::{AppState, Feature};
+use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::bots::{BotSink, recordings};
@@ -31,6 +32,7 @@ impl Feature for AutomationFeature {
         admin_routes::routes()
             .merge(rules::admin_routes())
             .merge(recordings::routes())
+            .merge(OpenApiRouter::with_openapi(crate::bots::webhook::Schemas::openapi()))
             .merge(crate::bots::ai_agent::admin_routes())
     }
 

@@ -143,7 +143,7 @@ impl HttpChannel {
             })
         });
         let (choices_max, choice_max) = match send.choices_max {
-            Some((count, chars)) => (usize::from(count), usize::from(chars)),
+            Some(limits) => (usize::from(limits.count), usize::from(limits.length)),
             None => (usize::MAX, usize::MAX),
         };
         Ok(Self {

@@ -49,7 +49,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
-    request_body(content = Vec<u8>, content_type = "application/json"),
+    request_body(content = Object, content_type = "application/json", description = "The payload, in the provider's own format"),
     responses((status = 200, description = "The webhook was processed", body = String)),
     extensions(("x-permission" = json!("public")))
 )]

@@ -159,7 +159,7 @@ fn conversation(personas: &Personas, random: &mut StdRng, day: u64, number: u32)
         agent: Some(agent.clone()),
         started_at_ms,
         assigned_at_ms: Some(assigned_at_ms),
-        closed_at_ms: at_ms,
+        closed_at_ms: Some(at_ms),
         disposition: Some(dialog.disposition.unwrap_or_else(|| "Answered".to_owned())),
         rating: *[None, None, None, Some(5), Some(5), Some(5), Some(4), Some(2)].choose(random)?,
         messages,
@@ -184,7 +184,7 @@ mod tests {
         }
         let (first, next) = (generate(&personas, 20_000), generate(&personas, 20_001));
         assert!((100..=import::REQUEST_MAX_LINES).contains(&first.len()));
-        assert!(first.iter().all(|line| line.closed_at_ms < 20_000 * DAY_MS));
+        assert!(first.iter().all(|line| line.closed_at_ms.unwrap() < 20_000 * DAY_MS));
         assert!(next.contains(first.last().unwrap()));
     }
 }

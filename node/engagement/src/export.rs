@@ -1,5 +1,7 @@
 //! Transcript export as JSON, plain text or vCon. An export contains only the entries that its reader may see.
 
+mod vcon;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -24,7 +26,7 @@ use runtime::clock::written;
 use runtime::limits::{ENTRIES_PAGE_MAX, EXPORT_MAX_BYTES};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -43,7 +45,7 @@ pub enum ExportFormat {
     Json,
     /// A plain-text transcript with one line for each entry.
     Text,
-    /// vCon, the IETF's conversation format (draft-ietf-vcon-vcon-core).
+    /// vCon, the IETF's conversation format (draft-ietf-vcon-vcon-core), with the files, rating and tags.
     Vcon,
 }
 
@@ -102,8 +104,8 @@ pub async fn export(
         ExportFormat::Json => axum::Json(export).into_response(),
         ExportFormat::Text => export.text(name_of).into_response(),
         ExportFormat::Vcon => {
-            let vcon = export.vcon(name_of).to_string();
-            ([(header::CONTENT_TYPE, "application/vcon+json")], vcon).into_response()
+            let vcon = vcon::render(&state, &identity, &view, &export).await?;
+            ([(header::CONTENT_TYPE, "application/vcon+json")], axum::Json(vcon)).into_response()
         }
     })
 }
@@ -334,99 +336,5 @@ impl ConversationExport {
             let _ = writeln!(text, "{}  {line}", written(entry.at_ms / 1_000 * 1_000));
         }
         text
-    }
-
-    /// Renders the conversation in vCon, the IETF's JSON format for conversations. The customer is party 0, and is left
-    /// out of the parties of staff-only notes and whispers.
-    fn vcon(&self, name_of: impl Fn(AgentId) -> Option<String>) -> Value {
-        let mut parties = vec![Party::Customer];
-        let mut here = Vec::new();
-        let mut dialog = Vec::new();
-        let emails = self.entries.iter().filter_map(|entry| match &entry.content {
-            EntryContent::Email(email) => Some((email.of, email)),
-            _ => None,
-        });
-        let emails: BTreeMap<_, _> = emails.collect();
-        for entry in &self.entries {
-            let mut place = |party: Party| {
-                let known = parties.iter().position(|known| *known == party);
-                known.unwrap_or_else(|| {
-                    parties.push(party);
-                    parties.len() - 1
-                })
-            };
-            match &entry.content {
-                EntryContent::Joined { agent, .. } | EntryContent::ParticipantJoined { agent, .. } => {
-                    here.push(place(Party::Agent { agent: *agent }));
-                }
-                EntryContent::Left { agent, .. } | EntryContent::ParticipantLeft { agent, .. } => {
-                    let gone = place(Party::Agent { agent: *agent });
-                    here.retain(|there| *there != gone);
-                }
-                _ => {}
-            }
-            let Some((writer, body)) = author_and_text(entry) else {
-                continue;
-            };
-            let writer = place(writer);
-            let to_customer = match &entry.content {
-                EntryContent::Message { author, .. } if !matches!(author, Party::ThirdParty { .. }) => Some(0),
-                _ => None,
-            };
-            let mut all = vec![writer];
-            let email = emails.get(&entry.seq);
-            let mut recipients = Vec::new();
-            if let Some(email) = email {
-                // Outside side conversations, `To` is the customer or the mailbox.
-                let to = email.to.iter().filter(|_| email.side.is_some());
-                for mailbox in to.chain(&email.cc).chain(&email.bcc) {
-                    recipients.push(place(Party::ThirdParty {
-                        address: mailbox.address.clone(),
-                    }));
-                }
-            }
-            let message_id = email.and_then(|email| email.message_id.clone());
-            for reader in to_customer.into_iter().chain(here.iter().copied()).chain(recipients) {
-                if !all.contains(&reader) {
-                    all.push(reader);
-                }
-            }
-            dialog.push(json!({
-                "type": "text",
-                "start": written(entry.at_ms),
-                "parties": all,
-                "mediatype": body.media_type,
-                "body": body.text,
-                "encoding": "none",
-                "application": self.conversation.channel.0,
-                "message_id": message_id.unwrap_or_else(|| format!("{}/{}", entry.conversation, entry.seq)),
-            }));
-        }
-        let party = |party: &Party| {
-            let mut said = json!({ "name": self.name(party, &name_of) });
-            if let Party::Agent { agent } | Party::Supervisor { agent: Some(agent), .. } = party {
-                said["uuid"] = json!(uuid::Uuid::from_u128(agent.0));
-            }
-            if let Party::ThirdParty { address } = party {
-                said["mailto"] = json!(address);
-            }
-            said
-        };
-        let last_ms = self
-            .entries
-            .last()
-            .map_or(self.conversation.started_at_ms, |entry| entry.at_ms);
-        let mut vcon = json!({
-            "vcon": "0.4.0",
-            "uuid": uuid::Uuid::from_u128(self.conversation.conversation.0),
-            "created_at": written(self.conversation.started_at_ms),
-            "updated_at": written(last_ms),
-            "parties": parties.iter().map(party).collect::<Vec<_>>(),
-            "dialog": dialog,
-        });
-        if let Some(subject) = &self.conversation.subject {
-            vcon["subject"] = json!(subject);
-        }
-        vcon
     }
 }

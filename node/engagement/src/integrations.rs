@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::service::reads::load_secrets;
+use engine::service::reads::{load_oauth, load_secrets};
 use engine::{AppState, query};
 use policy::mapping::Mapping;
 use policy::resources::{Resource, over};
@@ -17,7 +17,7 @@ use routing::event::ConversationView;
 use routing::ids::{ConversationId, TenantId};
 use runtime::cache::ResourceCache;
 use runtime::egress::Egress;
-use runtime::http_client::{HttpResponse, Request, expression};
+use runtime::http_client::{HttpResponse, Request, TokenSource, expression};
 use runtime::problem::Problem;
 use runtime::template_secrets::TemplateSecrets;
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,8 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
     })?;
     let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
     let secrets = TemplateSecrets::new(&said.secrets, |name| secrets.get(name).cloned());
-    let system = IntegrationClient::new(&state.egress, name, &said, secrets);
+    let oauth = load_oauth(state, tenant, said.oauth.as_ref()).await?;
+    let system = IntegrationClient::new(&state.egress, name, &said, secrets, oauth);
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
@@ -185,6 +186,7 @@ impl IntegrationClient {
         name: &str,
         said: &policy::resources::Integration,
         secrets: TemplateSecrets,
+        oauth: Option<Arc<TokenSource>>,
     ) -> Result<Self, String> {
         let lookup = &said.lookup;
         let notes = said.notes.as_ref().map(|notes| {
@@ -193,7 +195,8 @@ impl IntegrationClient {
                 &notes.headers,
                 notes.encoding,
                 &over::NOTE,
-            )?;
+            )?
+            .with_oauth(oauth.clone());
             let taken = notes.success_when.as_ref().map(|taken| expression(taken, &over::SHOWN));
             Ok::<_, String>((request, taken.transpose()?))
         });
@@ -205,7 +208,8 @@ impl IntegrationClient {
                 &lookup.headers,
                 lookup.encoding,
                 &over::LOOKUP_VARIABLES,
-            )?,
+            )?
+            .with_oauth(oauth),
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
             permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),

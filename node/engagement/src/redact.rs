@@ -17,10 +17,11 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use protocol::access::{Action, Identity};
+use protocol::audio_notes::transcript_of;
 use protocol::frames::Text;
 use protocol::messaging::ChatDetails;
 use routing::channels::TRANSCRIPT_OF;
-use routing::command::{Command, RedactedKind, Redaction, Value};
+use routing::command::{Body, Command, RedactedKind, Redaction, Value};
 use routing::event::{ConversationView, Entry, EntryKind};
 use routing::files::ORIGINAL_EMAIL;
 use routing::holds::HoldTarget;
@@ -213,6 +214,11 @@ fn redaction(
         (email.subject, email.original) = (text.clone(), None);
         **email = std::mem::take(&mut **email).fit();
     }
+    let mut replacement = Body::from(Text::plain(text.as_str()));
+    // A transcript keeps the link to its audio, so that redacting the audio removes the rest of it.
+    if let (EntryKind::Note { body, .. }, Some(_)) = (&entry.kind, transcript_of(&entry.kind)) {
+        replacement.media_type.clone_from(&body.media_type);
+    }
     let command = Command::Redact(Box::new(Redaction {
         conversation: entry.conversation,
         seq: entry.seq,
@@ -220,7 +226,7 @@ fn redaction(
         prev_for_customer: entry.prev_for_customer,
         at_ms: entry.at_ms,
         kind,
-        body: Text::plain(text.as_str()).into(),
+        body: replacement,
         attributes,
         by: identity.principal(),
     }));

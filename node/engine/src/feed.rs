@@ -181,6 +181,12 @@ impl Feed {
                 let subject = customer.0.clone();
                 (subject, customer_changed(customer, record.contact, record.update))
             }
+            FeedItem::CustomerImported { customer } => (
+                customer.0.clone(),
+                EventPayload::CustomerImported {
+                    customer: unless_erased(customer),
+                },
+            ),
             FeedItem::CustomerErased { number } => {
                 let contact_key = contact_key(number);
                 (contact_key.clone(), EventPayload::CustomerErased { contact_key })
@@ -216,7 +222,8 @@ impl Feed {
     }
 }
 
-fn contact_key(number: CustomerNumber) -> String {
+/// Returns the public key of a contact or company, which remains known after its ID is erased.
+pub fn contact_key(number: CustomerNumber) -> String {
     format!("{:032x}", number.0)
 }
 
@@ -315,10 +322,10 @@ pub fn calls_webhook(data: &Value, name: &str) -> bool {
 }
 
 /// Returns whether the event type `kind` matches the filter `types`. An empty filter matches everything, and a prefix
-/// such as `conversation` matches all `conversation.*` types. The exception is `conversation.imported`, which only its
-/// full name matches, so that an import has no side effects that nobody asked for.
+/// such as `conversation` matches all `conversation.*` types. The exceptions are the `*.imported` types, which only
+/// their full names match, so that an import has no side effects that nobody asked for.
 pub fn wants(types: &[String], kind: &str) -> bool {
-    if kind == "conversation.imported" {
+    if matches!(kind, "conversation.imported" | "customer.imported") {
         return types.iter().any(|wanted| wanted == kind);
     }
     let is_of = |wanted: &String| {

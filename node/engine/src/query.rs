@@ -40,6 +40,7 @@ mod records;
 mod repeats;
 mod replica;
 mod reports;
+mod request_result;
 mod resources;
 mod retention;
 mod search;
@@ -47,6 +48,7 @@ mod segments;
 mod settings;
 mod stored;
 mod summary;
+mod sync;
 
 use std::collections::BTreeMap;
 
@@ -90,11 +92,13 @@ pub use crate::query::records::*;
 pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
 pub use crate::query::reports::*;
+pub use crate::query::request_result::*;
 pub use crate::query::resources::*;
 pub use crate::query::retention::*;
 pub use crate::query::search::*;
 pub use crate::query::settings::*;
 pub use crate::query::summary::*;
+pub use crate::query::sync::*;
 
 /// A read-only request to a tenant's state. The `queries!` macro in this module generates the implementations.
 pub trait Query: Into<AnyQuery> + Send + 'static {
@@ -173,7 +177,9 @@ macro_rules! queries {
         leader { $($leader_name:ident -> $leader_output:ty,)* }
         index { $($index_name:ident -> $index_output:ty,)* }
     ) => {
-        queries!(@types $($name -> $output,)* $($leader_name -> $leader_output,)* $($index_name -> $index_output,)*);
+        // Nodes exchange these variants by position, also during a rolling upgrade, so only the last group may grow.
+        // A new leader or index query needs another group after it.
+        queries!(@types $($leader_name -> $leader_output,)* $($index_name -> $index_output,)* $($name -> $output,)*);
 
         impl AnyQuery {
             pub(crate) fn class(&self) -> QueryClass {
@@ -327,6 +333,7 @@ queries! {
         ImportCount: Plain -> u64,
         ImportCheck: Scan -> Vec<ImportTarget>,
         ResolveNames: Plain -> Vec<ResolvedName>,
+        ImportCandidates: Scan -> Vec<ContactCandidates>,
         Summarize: Plain -> RowSummary,
         SavedViews: Plain -> Vec<(routing::ids::ViewId, routing::saved_views::SavedView)>,
         InboxChanges: Plain -> InboxDelta,
@@ -339,6 +346,11 @@ queries! {
         RecordParts: Plain -> Vec<Option<Blob>>,
         Openings: Scan -> Vec<Option<Opening>>,
         DescribeConversations: Scan -> Vec<ReportConversation>,
+        RequestResult: Plain -> Option<routing::event::Receipt>,
+        AllConversationIds: Scan -> Vec<ConversationId>,
+        AllContactIds: Scan -> Vec<(routing::keys::CustomerNumber, CustomerId)>,
+        ExpiredPeriods: Scan -> Vec<(u32, Millis, Millis)>,
+        ChangedObjects: Scan -> (Vec<ChangedObject>, u64),
     }
     leader {
         Explain -> RoutingExplanation,

@@ -261,7 +261,15 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             .collect(),
         Command::Automation(command) => automation_text(command),
         Command::ApplyTurn(turn) => turn_text(turn),
-        Command::Import(batch) => batch.conversations.iter_mut().flat_map(imported_text).collect(),
+        Command::Import(batch) => {
+            let contacts = batch.contacts.iter_mut().flat_map(|(_, update)| contact_text(update));
+            batch
+                .conversations
+                .iter_mut()
+                .flat_map(imported_text)
+                .chain(contacts)
+                .collect()
+        }
         Command::Rate { comment, .. } => comment
             .iter_mut()
             .map(|text| Text(text, SURVEY_COMMENT_MAX_BYTES))

@@ -35,6 +35,10 @@ impl Feature for FilesFeature {
         routes::routes().merge(crate::email_routes::routes())
     }
 
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        crate::import::routes()
+    }
+
     fn start(&self, engine: &Engine, _: &AppState) {
         if let Some((store, hook)) = self.files.store.as_ref().zip(engine.archive().before_delete().get()) {
             store.before_delete.get_or_init(|| hook.clone());

@@ -44,7 +44,7 @@ pub struct InboundFile {
     pub name: String,
     /// The media type, usually from [`media_type`].
     pub media_type: &'static str,
-    /// [`FileRole::Download`], or one of the roles of an email's files.
+    /// [`FileRole::Download`], [`FileRole::Imported`], or one of the roles of an email's files.
     pub role: FileRole,
     /// The content, which may be empty.
     pub content: Bytes,

@@ -42,6 +42,7 @@ mod email_routes;
 mod eml;
 pub mod erased;
 mod feature;
+mod import;
 pub mod inbound;
 pub mod orphans;
 pub mod routes;

@@ -26,6 +26,7 @@ use futures::{StreamExt, stream};
 use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
 use routing::command::Command;
+use routing::event::EntryKind;
 use routing::files::{Blob, FileHead, FileRole, Upload, clean_name, parts};
 use routing::holds::HoldTarget;
 use routing::ids::{ConversationId, FileId, TenantId};
@@ -191,6 +192,7 @@ pub async fn create_upload(
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
     QueryParams(UploadParams { name, private, staged }): QueryParams<UploadParams>,
+    key: RequestKey,
     request: Request,
 ) -> Result<Response, Problem> {
     let (role, action) = match (staged, private) {
@@ -217,12 +219,12 @@ pub async fn create_upload(
         by: identity.principal(),
         name: clean_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
         bytes,
-        role,
+        role: role.clone(),
     };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
-    let location = (header::LOCATION, format!("/v1/files/{file}"));
+    let location = |file: FileId| (header::LOCATION, format!("/v1/files/{file}"));
     if is_tus {
-        return Ok(with_tus_headers(StatusCode::CREATED, [location]));
+        return Ok(with_tus_headers(StatusCode::CREATED, [location(file)]));
     }
     let received = append_body(&state, &identity, (file, bytes, 0), request.into_body()).await?;
     if received != bytes {
@@ -232,12 +234,48 @@ pub async fn create_upload(
             "the upload is incomplete: the request body is shorter than its declared length",
         ));
     }
-    let sent = finish(&state, &identity, file).await;
+    // A staged file has no transcript entry by which to find it again, and nobody sees a second copy.
+    let key = if role == FileRole::Staged {
+        RequestKey::own()
+    } else {
+        key
+    };
+    let sent = finish_once(&state, &identity, file, key).await;
     let is_undone = |problem: &Problem| [SCANNER_UNAVAILABLE, "overloaded"].contains(&problem.code);
     if sent.as_ref().is_err_and(is_undone) {
         abort_upload(&state, &identity, file).await;
     }
-    Ok((StatusCode::CREATED, [location], axum::Json(sent?)).into_response())
+    let mut sent = sent?;
+    if let Some(earlier) = posted_file(&state, &identity, &sent.receipt)
+        .await?
+        .filter(|id| *id != file)
+    {
+        abort_upload(&state, &identity, file).await;
+        sent.file = earlier;
+    }
+    Ok((StatusCode::CREATED, [location(sent.file)], axum::Json(sent)).into_response())
+}
+
+/// Returns the file that an earlier attempt of the same request posted, if `receipt` is that attempt's.
+async fn posted_file(state: &AppState, identity: &Identity, receipt: &ReceiptBody) -> Result<Option<FileId>, Problem> {
+    let (true, Some(conversation), Some(seq)) = (receipt.repeated, receipt.conversation, receipt.seq) else {
+        return Ok(None);
+    };
+    let (after, limit) = (seq - 1, 1);
+    let mut entries = state
+        .query(
+            identity.tenant,
+            query::Entries {
+                conversation,
+                after,
+                limit,
+            },
+        )
+        .await?;
+    match entries.pop().map(|entry| entry.kind) {
+        Some(EntryKind::File { file, .. }) => Ok(Some(file)),
+        _ => Err(unknown()),
+    }
 }
 
 /// Stores `content` as a file named `name`, and posts it to the conversation on behalf of `identity`.
@@ -335,6 +373,16 @@ async fn append_body(
 /// Scans a fully received upload, copies it to the object store if there is one, and posts it to its conversation. Safe
 /// to retry after a failure.
 async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<UploadResponse, Problem> {
+    finish_once(state, identity, file, RequestKey::own()).await
+}
+
+/// Like [`finish`], but posts nothing if a file was already posted under `key`.
+async fn finish_once(
+    state: &AppState,
+    identity: &Identity,
+    file: FileId,
+    key: RequestKey,
+) -> Result<UploadResponse, Problem> {
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
@@ -362,7 +410,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
         sha256: sum.finalize().into(),
         elsewhere,
     };
-    let axum::Json(receipt) = state.submit(identity, RequestKey::own(), command).await?;
+    let axum::Json(receipt) = state.submit(identity, key, command).await?;
     Ok(UploadResponse {
         file,
         receipt,
@@ -590,8 +638,12 @@ pub fn signed_url(keys: &Unsealer, origin: &str, tenant: TenantId, file: FileId,
     Some(format!("{origin}/v1/files/{file}?link={signed}"))
 }
 
-/// Returns the metadata of a finished file, or `unknown_file` if `identity` may not read its conversation.
-pub(crate) async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
+/// Returns the metadata of a complete file that `identity` may read.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_file` if the file does not exist or is not visible. Also fails if the cluster is unavailable.
+pub async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };

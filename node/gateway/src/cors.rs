@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, Method, header};
-use engine::http::caller::{IDEMPOTENCY_KEY, bearer};
+use engine::http::caller::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, bearer};
 use engine::service::auth::unverified_origin;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
@@ -87,7 +87,12 @@ impl AllowedOrigins {
                 UPLOAD_LENGTH,
                 UPLOAD_OFFSET,
             ])
-            .expose_headers([header::RETRY_AFTER, header::LOCATION, UPLOAD_OFFSET])
+            .expose_headers([
+                header::RETRY_AFTER,
+                header::LOCATION,
+                UPLOAD_OFFSET,
+                IDEMPOTENT_REPLAYED,
+            ])
             .max_age(PREFLIGHT_MAX_AGE)
     }
 }

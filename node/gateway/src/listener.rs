@@ -22,7 +22,9 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod unread_body;
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -57,6 +59,7 @@ use tokio_util::task::TaskTracker;
 use self::slots::connection_state::{ConnectionDeadlines, ConnectionState};
 use self::slots::{ConnectionSlot, ConnectionSlots};
 use self::stream::{Connection, Stream};
+use self::unread_body::UnreadBody;
 
 pub use self::slots::connection_state::ClientInfo;
 pub use crate::listener::https::TlsCertificateStore;
@@ -335,9 +338,9 @@ impl ListenerState {
         let (guest, listener_state) = (Arc::clone(&conn_state), Arc::clone(&self));
         let service = service_fn(move |request: Request<Incoming>| {
             guest.on_request();
+            let (mut request, unread) = UnreadBody::track(request);
             let answer = match listener_state.count_forwarded(from, &request, &guest) {
                 Ok(()) => {
-                    let mut request = request.map(Body::new);
                     let address = listener_state.proxies.resolve(from.ip(), request.headers());
                     request.extensions_mut().insert(ClientAddress(address));
                     request.extensions_mut().insert(ClientInfo::new(&guest));
@@ -350,9 +353,10 @@ impl ListenerState {
             };
             let guest = Arc::clone(&guest);
             async move {
-                let answer = answer.await;
+                let response = answer.await?;
+                let response = unread.drain_or_close(response).await;
                 guest.on_response();
-                answer
+                Ok::<_, Infallible>(response)
             }
         });
         let connection = self.http.serve_connection(stream, service).with_upgrades();

@@ -157,7 +157,8 @@ fn calling_key(metadata: &ClusterMetadata, by: &Identity, headers: &HeaderMap) -
     // A secret in its grace period must not obtain another one, which would outlast the rotation.
     let hash = bearer(headers).map(TokenHash::of);
     let key = metadata.accounts.api_keys(by.tenant).find(|key| Some(key.hash) == hash);
-    let key = key.ok_or_else(|| Problem::forbidden("a replaced secret cannot create or rotate API keys"))?;
+    let key =
+        key.ok_or_else(|| Problem::forbidden("an access token or a replaced secret cannot create or rotate API keys"))?;
     Ok(Some(Arc::clone(key)))
 }
 
@@ -240,6 +241,14 @@ pub async fn create_api_key(
     if name.is_empty() || name.len() > NAME_MAX_BYTES || name.contains(char::is_control) {
         let detail = format!("the name must have 1 to {NAME_MAX_BYTES} bytes and no control characters");
         return Err(Problem::invalid("invalid", "/name", detail));
+    }
+    // Entries name the key that wrote them, and clients show those of these authors as kaiwa's own.
+    if [protocol::audio_notes::ACTOR, routing::automation::ACTOR].contains(&name.as_str()) {
+        return Err(Problem::invalid(
+            "invalid",
+            "/name",
+            format!("the name `{name}` is reserved"),
+        ));
     }
     if metadata.accounts.api_key_named(tenant, &name).is_some() {
         let detail = format!("API key `{name}` already exists");

@@ -31,6 +31,6 @@ impl Feature for IdentityFeature {
     }
 
     fn protocol_routes(&self, state: &AppState) -> Router {
-        scim::router(state.clone())
+        scim::router(state.clone()).merge(crate::oauth::router(state.clone()))
     }
 }

@@ -1,6 +1,6 @@
-//! Staff identity: single sign-on (SSO) with OpenID Connect, provisioning with SCIM, and staff tokens.
+//! Staff identity: single sign-on (SSO) with OpenID Connect, provisioning with SCIM, OAuth client credentials and staff tokens.
 //!
-//! [`IdentityFeature`] installs the routes of all three on a node, and [`accounts::AccountsFeature`] adds built-in accounts.
+//! [`IdentityFeature`] installs their routes on a node, and [`accounts::AccountsFeature`] adds built-in accounts.
 //!
 //! # Example
 //!
@@ -24,6 +24,7 @@ pub mod accounts;
 pub mod api_keys;
 mod author;
 mod feature;
+pub mod oauth;
 pub mod scim;
 mod sealed;
 pub mod sessions;

@@ -39,6 +39,7 @@ mod llm_provider;
 mod mailbox_oauth;
 mod mailbox_sending;
 mod mcp_server;
+mod oauth_client;
 mod push;
 mod redaction_rule;
 mod report_schedule;
@@ -52,6 +53,7 @@ mod stream;
 mod survey;
 mod tag;
 mod team;
+mod url;
 mod voice_audio;
 mod voice_line;
 mod voice_outbound;
@@ -73,8 +75,8 @@ pub use call_campaign::CallCampaign;
 pub use campaign::{Campaign, CampaignMessage, fill_template};
 pub use canned_response::CannedResponse;
 pub use channel::{
-    ChannelAccount, ChannelDriver, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping, ReceiptMapping,
-    RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
+    ChannelAccount, ChannelDriver, ChoiceLimits, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping,
+    ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,
 };
 pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
@@ -90,6 +92,7 @@ pub use llm_provider::LlmProvider;
 pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
 pub use mailbox_sending::{PlusAddressing, render_signature};
 pub use mcp_server::McpServer;
+pub use oauth_client::{OAuthClient, OAuthClientAuthMethod};
 pub use push::{ApnsSettings, FcmSettings, PushService};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
@@ -107,7 +110,7 @@ pub use voice_audio::{RecordingConsent, TranscriptionRule, VoicemailSettings};
 pub use voice_line::VoiceLine;
 pub use voice_outbound::{CallingHours, CallingRegion, OutboundCalling, QueueCallerId};
 pub use voice_trunk::{SipTransport, SipTrunk};
-pub use webhook::Webhook;
+pub use webhook::{Webhook, WebhookHeader};
 pub use webrtc::WebRtc;
 pub use widget::{
     ProactiveMessage, Widget, WidgetCobrowse, WidgetField, WidgetFieldType, WidgetPosition, WidgetTheme,

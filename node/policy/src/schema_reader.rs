@@ -184,7 +184,7 @@ const FORMS: [(&str, u64, u64); 5] = [
 
 /// Adds bounds to the integers in a JSON schema, recursively.
 ///
-/// Duration lists and known enum variants get their own limits. Other integers without a `maximum` get the limit of
+/// The durations in `targets_ms` and known enum variants get their own limits. Other integers without a `maximum` get the limit of
 /// their type.
 pub fn complete(schema: &mut Value) {
     match schema {
@@ -211,7 +211,7 @@ pub fn complete(schema: &mut Value) {
             }
             let properties = fields.get_mut("properties").and_then(Value::as_object_mut);
             for (name, list) in properties.into_iter().flatten() {
-                if name.ends_with("_ms") && list["items"]["type"] == "integer" {
+                if name == "targets_ms" && list["items"]["type"] == "integer" {
                     list["items"]["maximum"] = json!(DURATION_MAX_MS);
                 }
             }

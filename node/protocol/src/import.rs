@@ -1,12 +1,12 @@
-//! The wire types of `POST /v1/admin/tenants/{tenant}/import/conversations`, which loads closed conversations with their
-//! original timestamps.
+//! The wire types of the routes under `/v1/admin/tenants/{tenant}/import`, which load data from another system.
 //!
-//! The request is newline-delimited JSON with one [`ImportConversation`] per line, and the response is an
-//! [`ImportReport`]. Importing is idempotent, so a request that fails or times out can be sent again.
+//! A request is newline-delimited JSON with one [`ImportCompany`], [`ImportContact`] or [`ImportConversation`] per line,
+//! and the response is an [`ImportReport`]. Importing is idempotent, so a request that fails or times out can be sent
+//! again.
 
 use std::collections::BTreeMap;
 
-use routing::ids::{ConversationId, Millis};
+use routing::ids::{ConversationId, FileId, Millis};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -20,13 +20,19 @@ pub const REQUEST_MAX_BYTES: usize = 8 << 20;
 pub const REQUEST_MAX_LINES: usize = 1_000;
 /// The maximum length of an external ID, in bytes.
 pub const EXTERNAL_ID_MAX_BYTES: usize = 256;
+/// The maximum size of an imported attachment, in bytes.
+pub const FILE_MAX_BYTES: usize = 64 << 20;
+/// The earliest time that can be imported: the start of 1990. An earlier one is almost certainly in seconds.
+pub const EARLIEST_MS: Millis = 631_152_000_000;
+/// The attribute that holds an imported conversation's external ID.
+pub const EXTERNAL_ID: &str = "staff.external_id";
 
 /// Returns the path of the import route of `tenant`, which is the tenant's ID.
 pub fn path(tenant: impl std::fmt::Display) -> String {
     format!("/v1/admin/tenants/{tenant}/import/conversations")
 }
 
-/// A closed conversation to import. It is one line of an import request.
+/// A conversation to import. It is one line of an import request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ImportConversation {
@@ -50,8 +56,15 @@ pub struct ImportConversation {
     /// When it was assigned, in milliseconds since the Unix epoch. Defaults to the time of the first reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assigned_at_ms: Option<Millis>,
-    /// When it was closed, in milliseconds since the Unix epoch.
-    pub closed_at_ms: Millis,
+    /// The status. Defaults to `resolved`.
+    #[serde(default)]
+    pub status: ImportConversationStatus,
+    /// When it was closed, in milliseconds since the Unix epoch. Required if it is resolved, and not allowed otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_at_ms: Option<Millis>,
+    /// The name of the mailbox that sends future replies by email. Defaults to the only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mailbox: Option<String>,
     /// Whether the customer's issue was resolved. Defaults to whether an agent replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resolved: Option<bool>,
@@ -79,14 +92,43 @@ pub struct ImportConversation {
     pub messages: Vec<ImportMessage>,
 }
 
-/// The customer of an imported conversation.
+/// The status of a conversation to import.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ImportConversationStatus {
+    /// It waits for its assignee, or in its queue.
+    Open,
+    /// It waits for the customer. Without an assignee, it is imported as open.
+    Pending,
+    /// It is closed.
+    #[default]
+    Resolved,
+}
+
+/// A company to import. An existing company with the same name is completed instead.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImportCompany {
+    /// The name.
+    #[schema(min_length = 1, max_length = 254, example = "Acme")]
+    pub name: String,
+    /// The email domains. Those of another company are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64)]
+    pub domains: Vec<String>,
+    /// Notes that only staff see, up to 8 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<String>,
+}
+
+/// A contact to import. An existing contact with the same ID or verified address is completed instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ImportContact {
     /// The customer's ID, as in the tenant's customer tokens.
     #[schema(min_length = 1, example = "customer-42")]
     pub id: String,
-    /// The profile's fields, such as `name` and `email`. Fields that the contact already has are kept.
+    /// The profile's fields, such as `name`, `email` and `phone`. Fields that the contact already has are kept.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
@@ -102,16 +144,39 @@ pub struct ImportMessage {
     /// kept as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<String>,
-    /// Whether it is an internal note, which only an agent can write.
+    /// The name or address of a `third_party` author.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<String>,
+    /// Whether it is an internal note. The customer cannot write one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub note: bool,
     /// When it was written, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// The content, up to 32 KiB.
+    /// The content. Text of more than 32 KiB becomes several messages. It can be empty if there are `files`.
     pub text: String,
     /// The media type of `text`. Defaults to `text/plain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub media_type: Option<String>,
+    /// The attachments, as `POST /v1/admin/tenants/{tenant}/import/files` returned them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileId>,
+    /// The `Message-ID` of an email, with angle brackets. A reply to it continues an open conversation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub email_message_id: Option<String>,
+}
+
+impl ImportMessage {
+    /// Returns whether only staff can see the message and its files.
+    pub fn is_private(&self) -> bool {
+        self.note || self.author == ImportAuthor::ThirdParty
+    }
+}
+
+/// A stored attachment of a conversation that is about to be imported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ImportedFile {
+    /// The ID to list in the message's `files`.
+    pub file: FileId,
 }
 
 /// The kind of author of an imported message.
@@ -125,17 +190,23 @@ pub enum ImportAuthor {
     Agent,
     /// An automatic message, which does not count as a reply.
     System,
+    /// Another person, such as one in Cc. Only staff see their messages.
+    ThirdParty,
 }
 
 /// What became of a line of an import request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ImportStatus {
-    /// The conversation was stored.
+    /// The record was stored, or would be in a dry run.
     Imported,
-    /// The conversation had been imported before. Nothing changed.
+    /// An existing contact or company got the fields and addresses that it lacked.
+    Updated,
+    /// The record exists. Nothing changed.
     Exists,
-    /// The conversation or its contact had been erased. Nothing was stored.
+    /// The conversation was imported before with other messages or details. Nothing was stored.
+    Changed,
+    /// The record or its contact had been erased. Nothing was stored.
     Erased,
     /// The conversation is older than its retention rule allows. Nothing was stored.
     Expired,
@@ -148,6 +219,8 @@ impl ImportStatus {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Imported => "imported",
+            Self::Updated => "updated",
+            Self::Changed => "changed",
             Self::Exists => "exists",
             Self::Erased => "erased",
             Self::Expired => "expired",
@@ -163,15 +236,40 @@ pub struct ImportResult {
     pub line: u64,
     /// What became of the line.
     pub status: ImportStatus,
-    /// The line's external ID. Absent if the line could not be parsed.
+    /// A conversation's external ID. Absent if the line could not be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<String>,
-    /// The conversation's ID. Present if the status is `imported` or `exists`.
+    /// The conversation's ID. Present if the status is `imported`, `exists` or `changed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversation: Option<ConversationId>,
+    /// The ID of the contact or company that the line created or was matched with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub customer: Option<String>,
+    /// The time of the last message that the earlier import had. Present if the status is `changed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub imported_until_ms: Option<Millis>,
+    /// What was left out or adapted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// What is wrong with the line. Present if the status is `failed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+impl ImportResult {
+    /// Creates a result without details.
+    pub fn new(line: u64, status: ImportStatus) -> Self {
+        Self {
+            line,
+            status,
+            external_id: None,
+            conversation: None,
+            customer: None,
+            imported_until_ms: None,
+            warnings: Vec::new(),
+            error: None,
+        }
+    }
 }
 
 /// The response to an import request.

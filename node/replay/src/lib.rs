@@ -35,6 +35,7 @@
 //! therefore does not show whether agents would behave differently under another policy. The crate does not export
 //! traces from a cluster or read them from disk.
 
+pub mod imported;
 pub mod metrics;
 pub mod people;
 pub mod plot;
@@ -42,6 +43,7 @@ mod scenario;
 pub mod simulation;
 pub mod table;
 pub mod trace;
+pub mod waits;
 
 #[cfg(test)]
 mod same_policy;

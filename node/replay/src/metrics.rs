@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use routing::ids::{AgentId, Millis, QueueId};
+use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::simulation::{End, Outcome, Sink};
 use routing::state::Tenant;
 use serde::Serialize;
@@ -37,6 +37,9 @@ pub struct RunMetrics {
     /// The wait times of answered conversations in milliseconds, in ascending order.
     #[serde(skip)]
     pub waits_ms: Vec<u64>,
+    /// The wait of each answered conversation, in milliseconds.
+    #[serde(skip)]
+    pub answered: BTreeMap<ConversationId, u64>,
     /// The number of customers who waited longer in the simulation than the recorded data shows they would tolerate.
     pub beyond_known_patience: u64,
 }
@@ -150,6 +153,7 @@ pub struct Collector {
     /// Each agent's available time and busy time, in milliseconds.
     agents: BTreeMap<AgentId, (u64, u64)>,
     beyond: u64,
+    answered: BTreeMap<ConversationId, u64>,
     /// The wall-clock time at which the simulation is aborted. `None` means no limit.
     pub deadline: Option<Instant>,
 }
@@ -166,11 +170,22 @@ impl Collector {
             quarters: BTreeMap::new(),
             agents: BTreeMap::new(),
             beyond: 0,
+            answered: BTreeMap::new(),
             deadline: None,
         }
     }
 
-    fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, status: WaitOutcome) {
+    fn add(
+        &mut self,
+        id: ConversationId,
+        arrived_at_ms: Millis,
+        queue: Option<QueueId>,
+        waited_ms: u64,
+        status: WaitOutcome,
+    ) {
+        if status == WaitOutcome::Answered {
+            self.answered.insert(id, waited_ms);
+        }
         let target_ms = self.queues.target_ms(queue);
         self.all.add(waited_ms, status, target_ms);
         // A conversation that no queue admitted, or whose queue was deleted, counts only in the total.
@@ -214,6 +229,7 @@ impl Collector {
                 .map(|(at, (n, within, left))| (at, n, within, left))
                 .collect(),
             waits_ms,
+            answered: self.answered,
             beyond_known_patience: self.beyond,
         }
     }
@@ -227,7 +243,13 @@ impl Sink for Collector {
             End::Refused(_) | End::LeftOver => None,
         };
         let status = WaitOutcome::of(outcome.answered_at_ms, closed);
-        self.add(outcome.arrived_at_ms, outcome.queue, outcome.waited_ms, status);
+        self.add(
+            outcome.conversation,
+            outcome.arrived_at_ms,
+            outcome.queue,
+            outcome.waited_ms,
+            status,
+        );
     }
 
     fn gives_up(&self) -> bool {
@@ -255,7 +277,13 @@ pub fn recorded(trace: &Trace) -> RunMetrics {
     for conversation in &trace.conversations {
         let status = WaitOutcome::of(conversation.answered_at_ms, conversation.outcome);
         let waited_ms = wait_ms(conversation).unwrap_or(0);
-        gatherer.add(conversation.started_at_ms, conversation.entered, waited_ms, status);
+        gatherer.add(
+            conversation.conversation,
+            conversation.started_at_ms,
+            conversation.entered,
+            waited_ms,
+            status,
+        );
     }
     gatherer.finish("recorded".to_owned())
 }

@@ -222,6 +222,7 @@ mod tests {
             story: Vec::new(),
             schedule: None,
             offers_failed: 0,
+            imported_replies: Vec::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use routing::command::Value;
 use routing::event::CloseOutcome;
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, QueueId};
 use routing::settings::{
@@ -9,11 +10,12 @@ use routing::settings::{
 };
 use routing::view::Presence;
 
+use super::imported::{Assumptions, infer};
 use super::metrics::{RunMetrics, recorded};
 use super::people::People;
 use super::simulation::{plan_from_file, recorded_plan, simulate, simulate_until};
-use super::trace::{HistoryConversation, Setting, TRACE_FORMAT, Trace};
-use super::{plot, table};
+use super::trace::{HistoryConversation, ImportedReply, Setting, TRACE_FORMAT, Trace};
+use super::{plot, table, waits};
 use policy::calendars::build;
 use policy::rules::split_draw;
 
@@ -82,6 +84,7 @@ fn trace() -> Trace {
             story: Vec::new(),
             schedule: None,
             offers_failed: 0,
+            imported_replies: Vec::new(),
         }
     });
     Trace {
@@ -353,4 +356,42 @@ fn trace_round_trips_through_json() {
         serde_json::from_str::<Trace>(&text).expect("the trace deserializes"),
         trace
     );
+}
+
+#[test]
+fn urgent_imported_email_overtakes_the_backlog_of_an_inferred_shift() {
+    // Three emails arrive before a former agent's shift, who answers them in order, although the last is urgent.
+    let mut trace = trace();
+    trace.presences.clear();
+    trace.conversations.truncate(4);
+    for (n, one) in (0..).zip(&mut trace.conversations) {
+        one.channel = Channel("email".to_owned());
+        one.outcome = Some(CloseOutcome::Answered);
+        one.attributes
+            .insert(protocol::import::EXTERNAL_ID.to_owned(), Value::Text(n.to_string()));
+        one.priority = if n == 2 { 9 } else { 5 };
+        let (at_ms, by) = ((35 + 5 * n) * MINUTE_MS, "Kim".to_owned());
+        one.imported_replies
+            .extend((n < 3).then_some(ImportedReply { at_ms, by }));
+    }
+    let assumptions = Assumptions {
+        reply_ms: 5 * MINUTE_MS,
+        shift_gap_ms: 60 * MINUTE_MS,
+    };
+    trace.setting.agents.clear();
+    let inference = infer(&mut trace, assumptions).unwrap();
+    let mut plan = recorded_plan(&trace).unwrap();
+    inference.limit_capacity(&mut plan);
+    let (before, after) = (
+        recorded(&trace),
+        simulate(&trace, &People::of(&trace.conversations), &plan, 0).unwrap(),
+    );
+
+    let minutes = |run: &RunMetrics| run.answered.values().map(|ms| ms / MINUTE_MS).collect::<Vec<_>>();
+    assert_eq!(
+        (minutes(&before), minutes(&after)),
+        (vec![20, 24, 28], vec![25, 29, 18])
+    );
+    let groups = waits::compare(&trace, &before, &after);
+    assert_eq!((groups["priority 9"].shorter, groups["priority 5"].longer), (1, 2));
 }

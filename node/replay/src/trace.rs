@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use routing::command::{Schedule, Value};
-use routing::event::{CloseOutcome, ConversationView, Entry};
+use protocol::import::EXTERNAL_ID;
+use routing::command::{Author, Principal, Schedule, Value};
+use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::settings::{AgentSettings, Policy, Requirement, Selector};
 use routing::simulation::{Step, StepAction};
@@ -102,6 +103,36 @@ pub struct HistoryConversation {
     /// The number of offers to agents that were declined, timed out or were withdrawn.
     #[serde(default)]
     pub offers_failed: u32,
+    /// The replies by staff, if the conversation was imported. A replay infers the staffing from them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub imported_replies: Vec<ImportedReply>,
+}
+
+/// The time and author of a reply in an imported conversation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ImportedReply {
+    /// When the reply was sent, in Unix milliseconds.
+    pub at_ms: Millis,
+    /// The ID of the agent, or the name of a person without an account.
+    pub by: String,
+}
+
+impl ImportedReply {
+    fn of(entry: &Entry) -> Option<Self> {
+        let (EntryKind::Message { author, .. }
+        | EntryKind::File {
+            author, private: false, ..
+        }) = &entry.kind
+        else {
+            return None;
+        };
+        let by = match author {
+            Author::Agent { agent, .. } | Author::Participant { agent } => agent.to_string(),
+            Author::Supervisor(Principal::Admin(name)) => name.clone(),
+            _ => return None,
+        };
+        Some(Self { at_ms: entry.at_ms, by })
+    }
 }
 
 impl HistoryConversation {
@@ -117,7 +148,25 @@ impl HistoryConversation {
         traced.schedule = extracted.schedule;
         traced.offers_failed = extracted.offers_failed;
         traced.story = extracted.steps;
+        if traced.external_id().is_some() {
+            traced.imported_replies = entries.iter().filter_map(ImportedReply::of).collect();
+            traced.imported_replies.dedup();
+            // An assignee without an account leaves no entry.
+            traced.offers_failed = 0;
+            if let Some(at_ms) = view.answered_at_ms {
+                (traced.answered_at_ms, traced.waited_ms) =
+                    (Some(at_ms), Some(at_ms.saturating_sub(view.started_at_ms)));
+            }
+        }
         traced
+    }
+
+    /// Returns the conversation's ID in the system that it was imported from.
+    pub fn external_id(&self) -> Option<&str> {
+        match self.attributes.get(EXTERNAL_ID)? {
+            Value::Text(id) => Some(id),
+            _ => None,
+        }
     }
 
     /// Returns how long the conversation used agent capacity, in milliseconds. Time spent paused or closed is excluded.
@@ -152,6 +201,7 @@ impl From<&ConversationView> for HistoryConversation {
             story: Vec::new(),
             schedule: None,
             offers_failed: 0,
+            imported_replies: Vec::new(),
         }
     }
 }

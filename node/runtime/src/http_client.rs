@@ -1,7 +1,10 @@
 //! Requests to external services, built from URL, header and body templates in a tenant's configuration and sent
 //! through [`Egress`].
 
+mod oauth;
+
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use policy::mapping::Mapping;
@@ -9,6 +12,7 @@ use policy::resources::RequestEncoding;
 use reqwest::{Method, RequestBuilder, Response, header};
 use serde_json::{Value, json};
 
+pub use self::oauth::TokenSource;
 use crate::egress::{Egress, EgressError};
 use crate::template_secrets::{Disclosure, TemplateSecrets};
 
@@ -31,6 +35,7 @@ pub struct Request {
     body: Option<Mapping>,
     how: RequestEncoding,
     method: Option<Method>,
+    oauth: Option<Arc<TokenSource>>,
 }
 
 /// The response to a [`Request`].
@@ -74,6 +79,7 @@ impl Request {
             body: body.map(|body| expression(body, over)).transpose()?,
             how,
             method: None,
+            oauth: None,
         })
     }
 
@@ -81,6 +87,12 @@ impl Request {
     #[must_use]
     pub fn with_method(self, method: Option<Method>) -> Self {
         Self { method, ..self }
+    }
+
+    /// Makes [`Self::call`] send an access token, which replaces the template's `Authorization` header.
+    #[must_use]
+    pub fn with_oauth(self, oauth: Option<Arc<TokenSource>>) -> Self {
+        Self { oauth, ..self }
     }
 
     /// Returns whether the URL or body expression uses the variable `name`.
@@ -151,7 +163,15 @@ impl Request {
             RequestEncoding::Form => begin(Method::POST)?.form(&fields()),
         };
         let request = self.with_headers(request, &mut disclosure, over);
-        let answer = request.map_err(EgressError::Invalid)?.send().await?;
+        let request = request.map_err(EgressError::Invalid)?;
+        let answer = match &self.oauth {
+            Some(oauth) => {
+                let (answer, token) = Box::pin(oauth.send(request)).await?;
+                disclosure.record(token);
+                answer
+            }
+            None => request.send().await?,
+        };
         let mut response = HttpResponse::read(answer).await;
         response.said = disclosure.scrub(response.said);
         Ok(response)

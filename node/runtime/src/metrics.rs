@@ -325,6 +325,26 @@ pub fn egress_refused() {
     counter!("kaiwa_egress_refused_total").increment(1);
 }
 
+/// Counts a request to an external system's token endpoint: `ok` or `failed`.
+pub fn oauth_token_fetch(outcome: &'static str) {
+    counter!("kaiwa_oauth_token_fetches_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts a request to this node's token endpoint: `issued`, or an OAuth error code.
+pub fn oauth_grant(outcome: &'static str) {
+    counter!("kaiwa_oauth_grants_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts a tool call on the MCP endpoint, by the status of its REST request.
+pub fn mcp_tool_call(tool: &'static str, status: StatusCode) {
+    let outcome = match status.as_u16() {
+        ..400 => "succeeded",
+        400..500 => "rejected",
+        _ => "failed",
+    };
+    counter!("kaiwa_mcp_tool_calls_total", "tool" => tool, "outcome" => outcome).increment(1);
+}
+
 /// Counts a webhook delivery attempt: `delivered`, `rejected`, `unavailable` or `gone`.
 pub fn webhook_attempt(outcome: &'static str) {
     counter!("kaiwa_webhook_attempts_total", "outcome" => outcome).increment(1);
@@ -696,6 +716,11 @@ pub fn http_request(method: &Method, route: &str, status: StatusCode, took: Dura
     let (route, status) = (route.to_owned(), status.as_str().to_owned());
     counter!("kaiwa_http_requests_total", "method" => method, "route" => route, "status" => status).increment(1);
     histogram!("kaiwa_http_request_seconds", "method" => method).record(took.as_secs_f64());
+}
+
+/// Counts a request whose `Idempotency-Key` was already known, or whose response could not be stored.
+pub fn idempotent_request(outcome: &'static str) {
+    counter!("kaiwa_idempotent_requests_total", "outcome" => outcome).increment(1);
 }
 
 /// Counts a request, frame or connection that was rejected by the named limit.

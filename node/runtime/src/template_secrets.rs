@@ -142,13 +142,18 @@ impl TemplateSecrets {
 pub struct Disclosure<'a> {
     secrets: &'a TemplateSecrets,
     url: String,
-    sent: Vec<&'a str>,
+    sent: Vec<String>,
 }
 
 impl Disclosure<'_> {
     /// Returns the request's URL with its secrets. It must not be logged.
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    /// Records that the request carried `credential`, so that [`Self::scrub`] removes it from the response.
+    pub fn record(&mut self, credential: String) {
+        self.sent.push(credential);
     }
 
     /// Puts the secrets into a part of the request.
@@ -161,7 +166,7 @@ impl Disclosure<'_> {
             if text.contains(placeholder.as_str()) {
                 check_destination(secret, &self.url)?;
                 text = text.replace(placeholder.as_str(), &secret.value);
-                self.sent.push(&secret.value);
+                self.record(secret.value.clone());
             }
         }
         Ok(text)
@@ -185,7 +190,7 @@ impl Disclosure<'_> {
         let sent = self
             .sent
             .iter()
-            .copied()
+            .map(String::as_str)
             .filter(|value| value.len() >= REDACTED_MIN_BYTES);
         let encodings = |value: &str| {
             [

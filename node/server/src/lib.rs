@@ -26,6 +26,7 @@ mod balancer;
 mod drain;
 mod features;
 mod flood_control;
+mod mcp_endpoint;
 pub mod reload;
 mod sites;
 mod tenant_balancer;
@@ -88,7 +89,7 @@ pub use crate::sites::RestartRequired;
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The name of the file in the data directory that records a storage failure for the next start.
-const STORAGE_FAILED: &str = "storage-failed";
+pub const STORAGE_FAILED: &str = "storage-failed";
 
 /// The error that [`run`] returns when a storage failure stops the node. The node must restart to reload its state from
 /// disk.
@@ -375,8 +376,10 @@ fn routers(
     let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
     let cors = AllowedOrigins::new(&config.auth.browser_origins(), node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
+    let mcp = mcp_endpoint::router(&state, public.clone(), cors.clone());
     let public = public
         .layer(cors.layer())
+        .merge(mcp)
         .merge(gateway::websocket::router(Arc::new(sockets), settings))
         .merge(web::router(node_urls));
     let protocols = features.iter().map(|feature| feature.protocol_routes(&state));

@@ -3,6 +3,7 @@
 mod abuse;
 mod access_matrix;
 mod admin;
+mod api_contract;
 mod api_keys;
 mod api_reference;
 mod archived_reads;
@@ -10,6 +11,7 @@ mod audit;
 pub(crate) mod authorization;
 mod automation;
 mod bad_input;
+mod changes;
 mod conditions;
 mod contact_directory;
 mod customers;
@@ -19,6 +21,7 @@ mod escalation;
 mod eviction;
 mod feature_state;
 mod feed;
+mod idempotency;
 mod import;
 mod inbox;
 mod interactive;
@@ -91,8 +94,12 @@ fn openapi_document() -> &'static Value {
     &DOCUMENT
 }
 
-/// Returns the OpenAPI document that a node serves.
+/// Returns the strict OpenAPI document of both ports.
 fn complete_openapi_document() -> &'static Value {
+    api_spec().document()
+}
+
+fn api_spec() -> &'static OpenApiSpec {
     static DESCRIPTION: LazyLock<OpenApiSpec> = LazyLock::new(|| {
         let rig = futures::executor::block_on(TestNode::new(Vec::new()));
         let node = rig.state.extension::<NodeControl>().clone();
@@ -100,7 +107,7 @@ fn complete_openapi_document() -> &'static Value {
         features.push(Arc::new(ApiFeature { node }));
         OpenApiSpec::new(features)
     });
-    DESCRIPTION.document()
+    &DESCRIPTION
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::Write;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -140,6 +141,17 @@ impl Admin {
         self
     }
 
+    /// Limits the time of each request.
+    pub(super) fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Sends one `GET` request and deserializes the response.
+    pub(super) async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
+        read(self.call(Method::GET, path, None).await?)
+    }
+
     pub(super) fn url(&self) -> &str {
         &self.url
     }
@@ -149,7 +161,7 @@ impl Admin {
         self.call_as(method, path, body, None).await
     }
 
-    /// Sends one request like [`Self::call`], with an optional idempotency key of the form `<instance>-<number>`. The
+    /// Sends one request like [`Self::call`], with an optional idempotency key. The
     /// cluster executes requests with the same key only once.
     pub(super) async fn call_as(
         &self,
@@ -260,6 +272,16 @@ impl Admin {
             reason: cause.to_string(),
         }
     }
+}
+
+/// Returns the URL at which this machine reaches an admin listener that is bound to `listen`.
+pub(super) fn local_url(mut listen: SocketAddr) -> String {
+    match listen.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => listen.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => listen.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    format!("http://{listen}")
 }
 
 /// Deserializes an admin API response into `T`. A failure is reported as a probable version mismatch.

@@ -65,7 +65,7 @@ pub(super) enum BackupCommand {
         full: bool,
         #[command(flatten)]
         key: SecretArg,
-        /// URL of a node's admin API. If no single node has every shard, list several URLs separated by commas
+        /// URLs of nodes' admin APIs, separated by commas. The nodes that are reachable must together have every shard
         #[arg(
             long,
             value_name = "URL",
@@ -482,8 +482,16 @@ fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>
 /// Fails if the nodes belong to different clusters, or if a shard is stored only on nodes that are not in `admins`.
 async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String), CliError> {
     let (mut holders, mut remote_shards, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
-    for admin in admins {
-        let status: StatusBody = read(admin.call(Method::GET, "/v1/admin/cluster/status", None).await?)?;
+    for (position, admin) in (1..).zip(admins) {
+        let has_alternative = !clusters.is_empty() || position < admins.len();
+        let status: StatusBody = match admin.call(Method::GET, "/v1/admin/cluster/status", None).await {
+            // Scheduled backups must continue while a node is down.
+            Err(error @ CliError::Unreachable { .. }) if has_alternative => {
+                warn(&format!("{error}; using the other nodes"));
+                continue;
+            }
+            response => read(response?)?,
+        };
         let Some(cluster) = status.cluster else {
             return Err(CliError::Failed(anyhow!(
                 "the node at {} is not part of an initialized cluster",

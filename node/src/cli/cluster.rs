@@ -20,6 +20,8 @@ pub(super) enum ClusterCommand {
     Init(InitArgs),
     /// Show the nodes and each replica's role, leader, term, log indexes, replication lag and state digest
     Status(status::StatusArgs),
+    /// Succeed if the node at `--admin` is ready for traffic, or print why it is not. Intended for container health checks
+    Ready(AdminArgs),
     /// Show the load of nodes, shards and tenants, and explain the balancer's plan.
     ///
     /// Without options, this is a dry run that changes nothing.
@@ -186,6 +188,7 @@ async fn rotate_key(admin: &AdminArgs) -> Result<(), CliError> {
 async fn change(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Init(args) => init(&args).await,
+        ClusterCommand::Ready(admin) => Admin::new(&admin)?.call(Method::GET, "/readyz", None).await.map(drop),
         ClusterCommand::Balance(args) => balance::run(&args).await,
         ClusterCommand::Shards { count, admin } => sharding::shards(&admin, count).await,
         ClusterCommand::Moves { admin } => sharding::list_moves(&admin).await,

@@ -1,162 +1,214 @@
-//! `kaiwa import`: loads closed conversations from newline-delimited JSON.
+//! `kaiwa import`: loads contacts, conversations and content from another help desk.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+mod attachments;
+mod client;
+mod native;
+mod pipeline;
+mod report;
+mod resources;
 
+use std::path::{Path, PathBuf};
+
+use ::import::convert::Converter;
+use ::import::mapping::Mapping;
+use ::import::sources::{self, Credentials, Format, Options};
 use clap::Args;
-use protocol::import::{self, ImportReport, ImportResult, ImportStatus, REQUEST_MAX_BYTES, REQUEST_MAX_LINES};
+use clap::builder::PossibleValuesParser;
 
-use super::admin::{Admin, AdminArgs, read};
-use super::tenant::named;
-use super::{CliError, block_on, print_line};
+use self::attachments::Downloader;
+use self::client::Client;
+use self::pipeline::Pipeline;
+use self::report::Report;
+use super::admin::AdminArgs;
+use super::{CliError, block_on, print_json, print_line};
 
-/// How long a request is retried while the cluster is unavailable.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest time between two progress messages.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The name of kaiwa's own format.
+const NATIVE: &str = "kaiwa";
+const TOKEN_VARIABLE: &str = "KAIWA_IMPORT_TOKEN";
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
-    /// File with one conversation per line, or `-` for standard input
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    /// File or directory of an export, or URL of a help desk whose API token is in KAIWA_IMPORT_TOKEN. With `--from
+    /// kaiwa`, `-` is standard input
+    #[arg(value_name = "INPUT")]
+    input: String,
+    /// Product or format to read
+    #[arg(long, value_name = "FORMAT", default_value = NATIVE, value_parser = formats())]
+    from: String,
     /// Tenant name or ID (`ten_…`)
     #[arg(long, value_name = "TENANT")]
     tenant: String,
+    /// Validate every record and write the report, but store and download nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// File for the records that were left out or adapted [default: import-report.ndjson, or import-dry-run.ndjson]
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Print the totals as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    source: SourceArgs,
     #[command(flatten)]
     admin: AdminArgs,
 }
 
+/// The options that do not apply to kaiwa's own format.
+#[derive(Debug, Default, PartialEq, Args)]
+struct SourceArgs {
+    /// Also import unresolved conversations. Use this for the last run, when agents have left the old system
+    #[arg(long)]
+    include_open: bool,
+    /// Put a group's conversations into a queue with another name. Can be repeated
+    #[arg(long, value_name = "GROUP=QUEUE", value_parser = pair)]
+    map_queue: Vec<(String, String)>,
+    /// Queue for conversations whose group has none. Defaults to the only queue
+    #[arg(long, value_name = "QUEUE")]
+    default_queue: Option<String>,
+    /// Attribute the work of a person, given by name or email address, to an agent. Can be repeated
+    #[arg(long, value_name = "PERSON=AGENT", value_parser = pair)]
+    map_agent: Vec<(String, String)>,
+    /// Mailbox that sends future replies. Defaults to the only mailbox
+    #[arg(long, value_name = "NAME")]
+    mailbox: Option<String>,
+    /// Email address or domain of your own staff, for mbox and vCon. Can be repeated
+    #[arg(long, value_name = "ADDRESS")]
+    staff: Vec<String>,
+    /// Prefix of external IDs, which keeps two accounts of one product apart. Defaults to the format
+    #[arg(long, value_name = "NAME")]
+    source_name: Option<String>,
+    /// Private host or network from which attachments may be downloaded. Can be repeated
+    #[arg(long, value_name = "HOST")]
+    allow_host: Vec<String>,
+    /// Import a conversation even if the download of an attachment fails in a way that may be temporary
+    #[arg(long)]
+    allow_missing_attachments: bool,
+}
+
+fn formats() -> PossibleValuesParser {
+    PossibleValuesParser::new(Format::ALL.iter().map(|format| format.name()).chain([NATIVE]))
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (from, to) = text
+        .rsplit_once('=')
+        .ok_or("expected two names with `=` between them")?;
+    Ok((from.to_owned(), to.trim().to_owned()))
+}
+
 pub(super) fn run(args: &ImportArgs) -> Result<(), CliError> {
-    let unreadable = |error: io::Error| CliError::Usage(format!("{}: {error}", args.file.display()));
-    let input: Box<dyn Read> = match args.file.as_os_str() == "-" {
-        true => Box::new(io::stdin()),
-        false => Box::new(File::open(&args.file).map_err(unreadable)?),
-    };
-    let mut input = BufReader::new(input);
+    let format = Format::ALL.iter().copied().find(|format| format.name() == args.from);
+    if format.is_none() && args.source != SourceArgs::default() {
+        return Err(CliError::Usage(
+            "these options need --from with the name of a product".to_owned(),
+        ));
+    }
     block_on(async {
-        let admin = Admin::new(&args.admin)?;
-        let path = import::path(named(&admin, &args.tenant).await?.id);
-        let (mut request, mut totals) = (Request::default(), Totals::default());
-        let (mut line, mut number, mut shown) = (Vec::new(), 0, Instant::now());
-        while read_line(&mut input, &mut line).map_err(unreadable)? {
-            number += 1;
-            if line.len() > REQUEST_MAX_BYTES {
-                totals.add(&ImportResult {
-                    line: number,
-                    status: ImportStatus::Failed,
-                    external_id: None,
-                    conversation: None,
-                    error: Some(format!("the line is longer than {REQUEST_MAX_BYTES} bytes")),
-                });
-                continue;
-            }
-            if request.numbers.len() == REQUEST_MAX_LINES || request.body.len() + line.len() > REQUEST_MAX_BYTES {
-                std::mem::take(&mut request).send(&admin, &path, &mut totals).await?;
-                if shown.elapsed() >= PROGRESS_INTERVAL {
-                    let _ = writeln!(io::stderr(), "line {}: {totals}", number - 1);
-                    shown = Instant::now();
-                }
-            }
-            request.body.extend_from_slice(&line);
-            request.numbers.push(number);
+        let client = Client::connect(&args.admin, &args.tenant, args.dry_run).await?;
+        let default = if args.dry_run {
+            "import-dry-run.ndjson"
+        } else {
+            "import-report.ndjson"
+        };
+        let path = args.report.clone().unwrap_or_else(|| default.into());
+        if is_within(&path, Path::new(&args.input)) {
+            return Err(CliError::Usage(
+                "the report would become part of the input; pass --report with a path outside it".to_owned(),
+            ));
         }
-        request.send(&admin, &path, &mut totals).await?;
-        let _ = writeln!(io::stderr(), "{totals}");
-        match totals.count(ImportStatus::Failed) {
+        let mut report = Report::open(
+            path,
+            (format.is_some() && !args.dry_run).then(|| run_key(args, &client)),
+        )?;
+        let result = match format {
+            Some(format) => import(args, format, &client, &mut report).await,
+            None => native::import(&args.input, &client, &mut report).await,
+        };
+        let summary = report.finish(result.is_ok(), args.dry_run)?;
+        match &result {
+            Err(CliError::Usage(_)) => {}
+            _ if args.json => print_json(&summary)?,
+            _ => print_line(summary.to_string().trim_end()),
+        }
+        result?;
+        match summary.failed() {
             0 => Ok(()),
-            failed => Err(CliError::Failed(anyhow::anyhow!("{failed} of the lines failed"))),
+            failed => Err(CliError::Failed(anyhow::anyhow!("{failed} of the records failed"))),
         }
     })?
 }
 
-/// Reads the next line with its terminator. Returns `false` at the end of the input. Of a line that is too long for a
-/// request, only enough is kept to show that.
-fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
-    line.clear();
-    input
-        .by_ref()
-        .take(REQUEST_MAX_BYTES as u64 + 1)
-        .read_until(b'\n', line)?;
-    if line.len() > REQUEST_MAX_BYTES && !line.ends_with(b"\n") {
-        input.skip_until(b'\n')?;
-    }
-    Ok(!line.is_empty())
+/// Returns whether `file`, which need not exist, is `input` or lies below it.
+fn is_within(file: &Path, input: &Path) -> bool {
+    let resolve = |file: PathBuf| Some(file.parent()?.canonicalize().ok()?.join(file.file_name()?));
+    let file = std::path::absolute(file).ok().and_then(resolve);
+    file.zip(input.canonicalize().ok())
+        .is_some_and(|(file, input)| file.starts_with(input))
 }
 
-#[derive(Default)]
-struct Request {
-    body: Vec<u8>,
-    /// The number in the file of each line in `body`.
-    numbers: Vec<u64>,
-}
-
-impl Request {
-    async fn send(self, admin: &Admin, path: &str, totals: &mut Totals) -> Result<(), CliError> {
-        let started = Instant::now();
-        let report: ImportReport = loop {
-            let error = match admin.post(path, import::MEDIA_TYPE, self.body.clone()).await {
-                Ok(response) => break read(response)?,
-                Err(error) => error,
-            };
-            let is_temporary = match &error {
-                CliError::Refused(refusal) => matches!(refusal.status, 429 | 503 | 504),
-                other => matches!(other, CliError::Unreachable { .. }),
-            };
-            if !is_temporary || started.elapsed() > RETRY_TIMEOUT {
-                let _ = writeln!(
-                    io::stderr(),
-                    "stopped after {totals}; run the command again to continue"
-                );
-                return Err(error);
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        };
-        totals.messages += report.messages;
-        for result in report.results {
-            let line = self.numbers.get((result.line as usize).saturating_sub(1));
-            let line = line.copied().unwrap_or_default();
-            totals.add(&ImportResult { line, ..result });
-        }
-        Ok(())
-    }
-}
-
-#[derive(Default)]
-struct Totals {
-    lines: BTreeMap<ImportStatus, u64>,
-    messages: u64,
-}
-
-impl Totals {
-    /// Counts a line's result, and prints it if the conversation is not stored.
-    fn add(&mut self, result: &ImportResult) {
-        *self.lines.entry(result.status).or_default() += 1;
-        if !matches!(result.status, ImportStatus::Imported | ImportStatus::Exists) {
-            print_line(&serde_json::json!(result).to_string());
-        }
-    }
-
-    fn count(&self, status: ImportStatus) -> u64 {
-        self.lines.get(&status).copied().unwrap_or_default()
-    }
-}
-
-impl std::fmt::Display for Totals {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "{} imported ({} messages), {} existed, {} erased, {} expired, {} failed",
-            self.count(ImportStatus::Imported),
-            self.messages,
-            self.count(ImportStatus::Exists),
-            self.count(ImportStatus::Erased),
-            self.count(ImportStatus::Expired),
-            self.count(ImportStatus::Failed),
+/// Returns what must be unchanged for a run to continue an interrupted one.
+fn run_key(args: &ImportArgs, client: &Client) -> String {
+    let modified = std::fs::metadata(&args.input)
+        .and_then(|metadata| metadata.modified())
+        .ok();
+    format!(
+        "{:?}",
+        (
+            &args.admin.admin,
+            client.tenant,
+            &args.from,
+            &args.input,
+            modified,
+            &args.source
         )
+    )
+}
+
+async fn import(args: &ImportArgs, format: Format, client: &Client, report: &mut Report) -> Result<(), CliError> {
+    let (input, source) = (&args.input, &args.source);
+    let unusable = |error: anyhow::Error| CliError::Usage(format!("{error:#}"));
+    let options = Options {
+        staff: source.staff.clone(),
+        token: std::env::var(TOKEN_VARIABLE).ok(),
+        done: report.take_done(),
+    };
+    let converter = Converter {
+        source: source.source_name.clone().unwrap_or_else(|| args.from.clone()),
+        mapping: mapping(source, client).await?,
+        mailbox: source.mailbox.clone(),
+        ..Converter::default()
+    };
+    let credentials = Credentials::new(format, input, &options).map_err(unusable)?;
+    let downloader = Downloader::new(credentials, input, &source.allow_host, source.allow_missing_attachments)?;
+    let items = tokio::task::block_in_place(|| sources::open(format, input, &options)).map_err(unusable)?;
+    Pipeline::new(client, report, converter, downloader, source.include_open)
+        .run(items)
+        .await
+}
+
+async fn mapping(args: &SourceArgs, client: &Client) -> Result<Mapping, CliError> {
+    let (queues, agents) = (client.names("queues").await?, client.names("agents").await?);
+    let mut mapping = Mapping::default();
+    queues.values().for_each(|name| mapping.add_queue(name, name));
+    agents.values().for_each(|name| mapping.add_agent(name, name));
+    for account in client.accounts().await? {
+        if let Some((email, name)) = account.email.zip(agents.get(&account.agent)) {
+            mapping.add_agent(&email, name);
+        }
     }
+    let find = |what: &str, all: &client::Names, name: &str| {
+        let found = all.values().find(|known| *known == name).cloned();
+        found.ok_or_else(|| CliError::Usage(format!("the {what} `{name}` does not exist")))
+    };
+    for (group, queue) in &args.map_queue {
+        mapping.add_queue(group, &find("queue", &queues, queue)?);
+    }
+    for (person, agent) in &args.map_agent {
+        mapping.add_agent(person, &find("agent", &agents, agent)?);
+    }
+    mapping.default_queue = match &args.default_queue {
+        Some(queue) => Some(find("queue", &queues, queue)?),
+        None => queues.values().next().filter(|_| queues.len() == 1).cloned(),
+    };
+    Ok(mapping)
 }

@@ -15,11 +15,12 @@ use super::{CliError, block_on, duration, print_json, print_line, read_file};
 use api::admin::history::HistoryExportPage;
 use api::admin::history::PresencePage;
 use policy::tenant_file::{Existing, TenantFile};
+use replay::imported::{Assumptions, infer};
 use replay::metrics::{RunMetrics, recorded};
 use replay::people::People;
 use replay::simulation::{Plan, plan_from_file, recorded_plan, simulate};
 use replay::trace::{Setting, TRACE_FORMAT, Trace};
-use replay::{plot, table};
+use replay::{plot, table, waits};
 use runtime::clock;
 
 /// The number of rows to request per page of the history export.
@@ -66,6 +67,15 @@ pub(super) struct RunArgs {
     /// Time that simulated agents take to accept an offer
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
     accept_after: Duration,
+    /// For imported history: the work that one reply takes
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
+    reply_time: Duration,
+    /// For imported history: the longest time without a reply that still belongs to an agent's shift
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
+    shift_gap: Duration,
+    /// Write each conversation's wait in every run to this CSV file
+    #[arg(long, value_name = "FILE")]
+    waits: Option<PathBuf>,
     /// Write a chart of the comparison to this SVG file
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
@@ -168,7 +178,7 @@ async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(A
 
 fn compare(args: &RunArgs) -> Result<(), CliError> {
     let text = read_file(&args.trace)?;
-    let trace: Trace = serde_json::from_str(&text)
+    let mut trace: Trace = serde_json::from_str(&text)
         .map_err(|error| CliError::Usage(format!("{} is not a valid trace file: {error}", args.trace.display())))?;
     if !(1..=TRACE_FORMAT).contains(&trace.kaiwa_trace) {
         let (is, reads) = (trace.kaiwa_trace, TRACE_FORMAT);
@@ -178,10 +188,18 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         );
         return Err(CliError::Usage(wrong));
     }
+    let assumptions = Assumptions {
+        reply_ms: args.reply_time.as_millis() as u64,
+        shift_gap_ms: args.shift_gap.as_millis() as u64,
+    };
+    let inference = infer(&mut trace, assumptions);
     let people = People::of(&trace.conversations);
     let mut plans = vec![recorded_plan(&trace).map_err(failed)?];
     for file in &args.policies {
         plans.push(plan(&trace, file)?);
+    }
+    if let Some(inference) = &inference {
+        plans.iter_mut().for_each(|plan| inference.limit_capacity(plan));
     }
     let accept_ms = args.accept_after.as_millis() as u64;
     let mut runs: Vec<RunMetrics> = vec![recorded(&trace)];
@@ -193,6 +211,20 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         print_json(&runs)?;
     } else {
         print_line(&table::table(&runs));
+        // The current policy is compared with what happened, and every other one with both.
+        for (position, run) in runs.iter().enumerate() {
+            for before in &runs[..position.min(2)] {
+                print_line(&waits::table(&trace, before, run));
+            }
+        }
+    }
+    match inference {
+        Some(inference) if args.json => eprint(&inference.to_string()),
+        Some(inference) => print_line(&format!("\n{inference}")),
+        None => {}
+    }
+    if let Some(file) = &args.waits {
+        write_waits(file, &trace, &runs).map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
     }
     if let Some(file) = &args.plot {
         let title = format!("{}: {} conversations", trace.tenant, trace.conversations.len());
@@ -203,6 +235,39 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// Writes a row for each conversation. A wait is empty if the conversation was not answered in that run.
+fn write_waits(path: &Path, trace: &Trace, runs: &[RunMetrics]) -> csv::Result<()> {
+    let mut csv = csv::Writer::from_path(path)?;
+    let columns = [
+        "conversation",
+        "external_id",
+        "started_at_ms",
+        "queue",
+        "channel",
+        "priority",
+    ]
+    .map(str::to_owned);
+    csv.write_record(
+        columns
+            .into_iter()
+            .chain(runs.iter().map(|run| format!("wait_ms ({})", run.name))),
+    )?;
+    for one in &trace.conversations {
+        let waits_ms: Vec<_> = runs.iter().map(|run| run.answered.get(&one.conversation)).collect();
+        let queue = waits::queue_name(trace, one);
+        csv.serialize((
+            one.conversation.to_string(),
+            one.external_id(),
+            one.started_at_ms,
+            queue,
+            &one.channel.0,
+            one.priority,
+            waits_ms,
+        ))?;
+    }
+    Ok(csv.flush()?)
 }
 
 fn failed(error: impl Into<anyhow::Error>) -> CliError {

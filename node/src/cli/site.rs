@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use api::admin::sites::model::{PromotedShardBody, PromotionBody, SiteNodeBody, SiteShardBody, SitesBody};
 use clap::Subcommand;
+use protocol::status::StatusBody;
 use reqwest::Method;
 use runtime::clock::written;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
@@ -20,6 +22,7 @@ const CLUSTER_PATH: &str = "/v1/admin/cluster/status";
 const LAG_MAX_MS: u64 = 30_000;
 /// How often a switchover or promotion is tried. One attempt can take a minute, so a deadline would allow no retry.
 const ATTEMPTS: u32 = 5;
+const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of polls in a row for which a rejoining node may be unreachable.
 const SILENT_POLLS_MAX: u32 = 120;
@@ -79,7 +82,9 @@ pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
             }
             let mut problems = problems(&status);
             if !problems.is_empty() {
-                problems.extend(lost_quorums(&status, &try_get(&admin, CLUSTER_PATH).await));
+                if let Some(cluster) = diagnose::<StatusBody>(&admin, CLUSTER_PATH, "the shards' quorums").await {
+                    problems.extend(lost_quorums(&status, &cluster));
+                }
                 return Err(anyhow::anyhow!(problems.join("; ")).into());
             }
         }
@@ -96,9 +101,12 @@ pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
         } => {
             let admin = Admin::new(&admin)?.without_timeout();
             let body = json!({ "accept_data_loss": accept_data_loss, "confirm_down": confirm_down });
-            let before = try_get(&admin, PATH).await;
+            let before = diagnose::<SitesBody>(&admin, PATH, "whether the site is drained or already active").await;
             let report: PromotionBody = read(resume_until_done(&admin, "promote", &body).await?)?;
-            if is_drained(&report.site, &before, &try_get(&admin, CLUSTER_PATH).await) {
+            if let Some(sites) = &before
+                && let Some(cluster) = diagnose::<StatusBody>(&admin, CLUSTER_PATH, "whether the site is drained").await
+                && is_drained(&report.site, sites, &cluster)
+            {
                 let _ = writeln!(
                     std::io::stderr(),
                     "warning: site {} is drained; run `kaiwa cluster drain --cancel` on its nodes to accept clients",
@@ -108,15 +116,16 @@ pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
             if json {
                 return print_json(&report);
             }
-            let is_working = |sites: SitesBody| sites.role == "active" && problems(&sites).is_empty();
-            if !accept_data_loss && serde_json::from_value::<SitesBody>(before.clone()).is_ok_and(is_working) {
+            let is_working = |sites: &SitesBody| sites.role == "active" && problems(sites).is_empty();
+            if !accept_data_loss && before.as_ref().is_some_and(is_working) {
                 print_line(&format!(
                     "Site {} is already active and needs no promotion.",
                     report.site
                 ));
                 return Ok(());
             }
-            if accept_data_loss && before["last_promotion"]["at_ms"].as_u64() == Some(report.at_ms) {
+            let earlier = before.and_then(|sites| sites.last_promotion);
+            if accept_data_loss && earlier.is_some_and(|earlier| earlier.at_ms == report.at_ms) {
                 print_line(&format!(
                     "This is the report of the earlier promotion at {}. Nothing more was lost.\n",
                     written(report.at_ms)
@@ -149,38 +158,41 @@ async fn status(admin: &Admin) -> Result<SitesBody, CliError> {
     read(admin.call(Method::GET, PATH, None).await?)
 }
 
-/// Returns the response, or `null` if it fails or is slow. A diagnostic must not block a failover.
-async fn try_get(admin: &Admin, path: &str) -> Value {
-    let response = tokio::time::timeout(Duration::from_secs(2), admin.call(Method::GET, path, None)).await;
-    response.ok().and_then(Result::ok).unwrap_or_default()
+/// Returns the response, or warns that `subject` was not checked if the request fails or is slow. A diagnostic must not
+/// block a failover.
+async fn diagnose<T: DeserializeOwned>(admin: &Admin, path: &str, subject: &str) -> Option<T> {
+    let reason = match tokio::time::timeout(DIAGNOSTIC_TIMEOUT, admin.get::<T>(path)).await {
+        Ok(Ok(response)) => return Some(response),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no response within {} s", DIAGNOSTIC_TIMEOUT.as_secs()),
+    };
+    let _ = writeln!(std::io::stderr(), "warning: could not check {subject}: {reason}");
+    None
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
-fn is_drained(site: &str, sites: &Value, cluster: &Value) -> bool {
-    let mut nodes = items(&sites["nodes"])
+fn is_drained(site: &str, sites: &SitesBody, cluster: &StatusBody) -> bool {
+    let mut nodes = sites
+        .nodes
         .iter()
-        .filter(|node| node["site"].as_str() == Some(site))
+        .filter(|node| node.site.as_deref() == Some(site))
         .peekable();
-    nodes.peek().is_some() && nodes.all(|node| items(&cluster["draining"]).contains(&node["node"]))
+    nodes.peek().is_some() && nodes.all(|node| cluster.draining.contains(&node.node))
 }
 
 /// Describes the node's shards that lack a reachable majority of voters. Such a shard may still report a leader.
-fn lost_quorums(status: &SitesBody, cluster: &Value) -> Vec<String> {
+fn lost_quorums(status: &SitesBody, cluster: &StatusBody) -> Vec<String> {
     let mut found = Vec::new();
-    for shard in items(&cluster["shards"]) {
-        let voters = items(&shard["voters"]);
+    for shard in &cluster.shards {
+        let voters = &shard.voters;
         let down = status
             .nodes
             .iter()
-            .filter(|node| node.role == "unreachable" && voters.contains(&Value::from(node.node)))
+            .filter(|node| node.role == "unreachable" && voters.contains(&node.node))
             .count();
         if down > 0 && down * 2 >= voters.len() {
             found.push(format!(
                 "shard {} has no reachable quorum ({down} of {} voters unreachable)",
-                shard["shard"],
+                shard.shard,
                 voters.len()
             ));
         }
@@ -242,7 +254,8 @@ fn describe(node: &SiteNodeBody) -> String {
     format!("node {} is {}", node.node, node.role)
 }
 
-fn problems(status: &SitesBody) -> Vec<String> {
+/// Describes what keeps the sites from serving or from failing over.
+pub(super) fn problems(status: &SitesBody) -> Vec<String> {
     let mut found: Vec<String> = status
         .nodes
         .iter()

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use reqwest::Method;
-use routing::ids::TenantId;
 use runtime::config::NodeConfig;
 use serde_json::json;
 
 use super::admin::{Admin, AdminArgs, KeyArg};
-use super::tenant::tenants;
+use super::tenant::{create_empty, setup_link, tenants};
 use super::{CliError, ServeArgs, print_line, serve};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -91,7 +90,11 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
             break;
         }
     }
-    let link = match setup_link(&admin).await? {
+    let tenant = match tenants(&admin).await?.iter().map(|row| row.id).min() {
+        Some(tenant) => tenant,
+        None => create_empty(&admin, "My workspace").await?,
+    };
+    let link = match setup_link(&admin, tenant).await? {
         Some(link) => format!("Set up your workspace  {link}"),
         None => format!("Sign in  {}/sign-in", config.auth.public_url),
     };
@@ -102,25 +105,4 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
         file.display(),
     ));
     Ok(())
-}
-
-/// Creates the first workspace if there is none, and returns a new link with which its owner creates an account. Returns
-/// `None` if an owner already has one.
-async fn setup_link(admin: &Admin) -> Result<Option<String>, CliError> {
-    let tenant = match tenants(admin).await?.iter().map(|row| row.id).min() {
-        Some(tenant) => tenant,
-        None => {
-            let tenant = TenantId(runtime::clock::new_id());
-            let (path, body) = (format!("/v1/admin/tenants/{tenant}"), json!({"name": "My workspace"}));
-            admin.call_until_done(Method::PUT, &path, Some(&body)).await?;
-            tenant
-        }
-    };
-    let path = format!("/v1/admin/tenants/{tenant}/invitations");
-    let body = json!({"name": "Owner", "role": "owner"});
-    match admin.call_until_done(Method::POST, &path, Some(&body)).await {
-        Ok(invitation) => Ok(invitation["url"].as_str().map(str::to_owned)),
-        Err(CliError::Refused(refusal)) if refusal.status == 409 => Ok(None),
-        Err(error) => Err(error),
-    }
 }

@@ -1,4 +1,4 @@
-//! `kaiwa tenant`: validates, loads, shows and exports tenants.
+//! `kaiwa tenant`: creates, validates, loads, shows and exports tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -35,6 +35,16 @@ const RESOURCE_BATCH_BYTES: usize = 100 << 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TenantCommand {
+    /// Create a tenant, and print a link with which its owner creates an account and sets it up in the browser.
+    ///
+    /// The link works once within 7 days. Until it is used, repeating the command prints a new link for the same tenant.
+    Create {
+        /// Name of the tenant. The owner chooses the final name during the setup
+        #[arg(value_name = "NAME")]
+        name: String,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
     /// Validate a tenant file, and print either all errors or a summary of its contents
     Check {
         /// Tenant file to validate
@@ -151,6 +161,7 @@ pub(super) struct TenantRow {
 
 pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {
     match command {
+        TenantCommand::Create { name, admin } => block_on(create(&name, &admin))?,
         TenantCommand::Check { file } => {
             print_line(parse(&file)?.to_string().trim_end());
             Ok(())
@@ -703,6 +714,39 @@ fn left(file: &TenantFile, existing: &Existing) -> Vec<String> {
 pub(super) async fn tenants(admin: &Admin) -> Result<Vec<TenantRow>, CliError> {
     let mut answer = admin.call_until_done(Method::GET, "/v1/admin/tenants", None).await?;
     read(answer["tenants"].take())
+}
+
+async fn create(name: &str, admin: &AdminArgs) -> Result<(), CliError> {
+    let admin = Admin::new(admin)?;
+    let rows = tenants(&admin).await?;
+    let tenant = match rows.iter().any(|row| row.name == name) {
+        true => one_of(rows, name)?.id,
+        false => create_empty(&admin, name).await?,
+    };
+    let link = setup_link(&admin, tenant).await?.ok_or_else(|| {
+        anyhow::anyhow!("tenant `{name}` already exists and has an owner; to add a person, run `kaiwa user invite`")
+    })?;
+    print_line(&link);
+    Ok(())
+}
+
+/// Creates a tenant that has no settings or people.
+pub(super) async fn create_empty(admin: &Admin, name: &str) -> Result<TenantId, CliError> {
+    let tenant = TenantId(clock::new_id());
+    let (path, body) = (format!("/v1/admin/tenants/{tenant}"), json!({"name": name}));
+    admin.call_until_done(Method::PUT, &path, Some(&body)).await?;
+    Ok(tenant)
+}
+
+/// Returns a new link with which the tenant's owner creates an account, or `None` if an owner already has one.
+pub(super) async fn setup_link(admin: &Admin, tenant: TenantId) -> Result<Option<String>, CliError> {
+    let path = format!("/v1/admin/tenants/{tenant}/invitations");
+    let body = json!({"name": "Owner", "role": "owner"});
+    match admin.call_until_done(Method::POST, &path, Some(&body)).await {
+        Ok(invitation) => Ok(invitation["url"].as_str().map(str::to_owned)),
+        Err(CliError::Refused(refusal)) if refusal.status == 409 => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Looks up a tenant by name or ID, and fails unless exactly one tenant matches.

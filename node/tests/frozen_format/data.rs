@@ -83,7 +83,9 @@ fn add_frames(all: &mut Description) {
         rpc::ARCHIVE,
         rpc::GATEWAY,
     ];
-    all.0.insert(format!("frame kinds = {kinds:?}"));
+    for (position, kind) in kinds.iter().enumerate() {
+        all.0.insert(format!("frame kind {position:02} = {kind:?}"));
+    }
 }
 
 fn add_row_values(all: &mut Description) {

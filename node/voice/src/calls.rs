@@ -20,7 +20,7 @@ use engine::{AppState, query};
 use policy::resources::VoiceLine;
 use protocol::access::Identity;
 use protocol::frames::Text;
-use routing::channels::TELEPHONE_LINE;
+use routing::channels::{CALL_ANSWERED, TELEPHONE_LINE};
 use routing::command::{
     Author, Command, IdempotencyKey, Principal, Role, Schedule, ScheduleUntil, TransferTarget, Value,
 };
@@ -49,9 +49,6 @@ const TRANSFER_WAIT_MS: u64 = 15_000;
 const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
 /// The delay before dialing a caller again who was cut off and is still busy, in milliseconds.
 const CUT_OFF_RETRY_MS: u64 = 15_000;
-/// The text added to the transcript when an agent and the caller are connected. It is a symbol so that it needs no
-/// translation.
-const ANSWERED: &str = "☎";
 
 /// Returns a conversation attribute, or `None` if it is missing or not a string.
 pub(crate) fn string_attribute<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {
@@ -377,7 +374,7 @@ impl AuthenticatedLine {
         let Some(agent) = view.agent.filter(|agent| is_due && is_connected(report, *agent)) else {
             return Ok(report.answered);
         };
-        let (author, body) = (Author::Agent { agent, epoch }, Text::plain(ANSWERED).into());
+        let (author, body) = (Author::Agent { agent, epoch }, Text::plain(CALL_ANSWERED).into());
         let key = self.identity(&report.call).key(1, epoch.0);
         self.try_to(
             Some(key),

@@ -20,8 +20,8 @@ pub struct VoiceFeature;
 impl Feature for VoiceFeature {
     fn install(&self, extensions: &mut axum::http::Extensions) {
         extensions.insert(ivr::prompts::SpeechCache::default());
-        let erasers: &mut Vec<Arc<dyn ContactRecords>> = extensions.get_or_insert_default();
-        erasers.push(Arc::new(outbound::Eraser));
+        let records: &mut Vec<Arc<dyn ContactRecords>> = extensions.get_or_insert_default();
+        records.push(Arc::new(outbound::ListEntries));
     }
 
     fn dependencies(&self) -> Vec<Dependency> {

@@ -10,7 +10,7 @@ test.skip(!STACK_URL, "run `cargo xtask suite voice outbound`");
 test.describe.configure({ timeout: 300_000 });
 
 test("preview dialing, click to call and an external transfer @agent", async ({ openPhone }) => {
-  const customer = await stack("add_contact", "Hana Sato", HANA);
+  const customer = await stack("add_contact", "Hana Sato", HANA, "aiko");
   await stack(
     "fill",
     { number: "+819011110002", name: "Taro Ito" },

@@ -1,5 +1,6 @@
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
+import type { Page } from "@playwright/test";
 import { checkScreen, expect, test } from "./support";
 import { fromMenu } from "./support/auth";
 import { choose } from "./support/policy";
@@ -42,6 +43,90 @@ test("a webhook gets the selected events, signed, and can resend them", async ({
   await button("Resend from here").click();
   await button("Resend").click();
   await expect.poll(() => received).toEqual([received[0], received[0]]);
+});
+
+async function enterOAuthClient(page: Page, tokenUrl: string) {
+  await page.getByText("Use OAuth client credentials").click();
+  await controls(page).field("Token URL").fill(tokenUrl);
+  await controls(page).field("Client ID").fill("kaiwa");
+  await controls(page).field("Client secret").fill("client-secret");
+}
+
+test("a webhook sends its headers and an OAuth token, and a new host needs the secrets again", async ({
+  workspace,
+  ada,
+  open,
+  serve,
+}) => {
+  const received: object[] = [];
+  const url = await serve(({ url, headers }) => {
+    if (url !== "/token") received.push(headers);
+    return { json: { access_token: "issued", token_type: "Bearer" } };
+  });
+  const page = await open(ada, "/settings/webhooks/new", { account: true });
+  const { button, field } = controls(page);
+  await field("Name").fill("CRM");
+  await field("Endpoint URL").fill(url);
+  await button("Generate").click();
+  await button("Add secret header").click();
+  await field("Header name").fill("X-Api-Key");
+  await field("Secret value").fill("sesame");
+  await button("Add plain header").click();
+  await field("Header name").last().fill("Host");
+  await field("Value").fill("production");
+  await enterOAuthClient(page, `${url}/token`);
+  await saveButton(page).click();
+  await expect(page.getByText("this header name is reserved").first()).toBeVisible();
+  await field("Header name").last().fill("X-Environment");
+  await save(page);
+  await workspace.chat("Ann Lee", "Hello");
+  await expect
+    .poll(() => received[0])
+    .toMatchObject({ "x-api-key": "sesame", "x-environment": "production", authorization: "Bearer issued" });
+  await expect(field("Secret value")).toHaveValue("");
+
+  await page.getByText("Pause delivery").click();
+  await field("Endpoint URL").fill("https://crm.example/hook");
+  await saveButton(page).click();
+  await expect(page.getByText("was not saved for this host").first()).toBeVisible();
+  await checkScreen(page, "webhook-headers");
+  await field("Secret value").fill("sesame");
+  await field("Client secret").fill("client-secret");
+  await save(page);
+});
+
+for (const [path, fields] of [
+  ["integrations", {}],
+  ["mcp-servers", { URL: "http://localhost:9/mcp" }],
+  ["ai-tools", { URL: "https://shop.example/stock?email={{ email }}", Description: "Returns the stock." }],
+] as const) {
+  test(`${path} can use OAuth instead of a token`, async ({ workspace, ada, open }) => {
+    const page = await open(ada, `/settings/${path}/new`, { account: true });
+    await enterOAuthClient(page, "http://127.0.0.1:9/token");
+    for (const [label, value] of Object.entries({ Name: "shop", ...fields })) {
+      await controls(page).field(label).first().fill(value);
+    }
+    await page.getByText("Token request").click();
+    await expect(page.getByText("Additional parameters")).toBeVisible();
+    await checkScreen(page, `oauth-${path}`);
+    await save(page);
+    const hosts = expect.arrayContaining(["127.0.0.1", path === "mcp-servers" ? "localhost" : "shop.example"]);
+    expect(await workspace.admin.get("/resources/secret/shop-client-secret")).toMatchObject({ resource: { hosts } });
+  });
+}
+
+test("an API key's connection details obtain an access token", async ({ workspace, ada, open, request }) => {
+  const { secret } = await workspace.admin.post<{ secret: string }>("/api-keys", {
+    name: "crm",
+    scopes: ["reports:read"],
+  });
+  const page = await open(ada, "/settings/api-keys", { account: true });
+  await fromMenu(page, "Actions for crm", "Connect with OAuth or MCP");
+  const value = (label: string) => controls(page).field(label).inputValue();
+  const form = { grant_type: "client_credentials", client_id: await value("Client ID"), client_secret: secret };
+  const response = await request.post(await value("Token URL"), { form });
+  expect(await response.json()).toMatchObject({ scope: "reports:read" });
+  await checkScreen(page, "api-key-connect");
 });
 
 test("a campaign sends a message and carries a survey", async ({ workspace, ada, mia, open }) => {

@@ -187,3 +187,15 @@ test("a person's history shows who changed their role, and reverts it", async ({
   await button("History").click();
   await expect(historyOf(page).filter({ hasText: "Supervisor → Agent" })).toContainText("Ken Sato");
 });
+
+test("an agent becomes a backup for one queue", async ({ workspace, ada, ken, open }) => {
+  const page = await open(ada, "/settings/people", { account: true });
+  await page.getByRole("main").getByText("Ken Sato", { exact: true }).click();
+  await page.getByText("Advanced settings", { exact: true }).click();
+  await page.getByLabel("Tier in Support").fill("1");
+  await checkScreen(page, "person-tiers");
+  await save(page);
+  expect(await workspace.admin.get(`/agents/${await ken.id()}`)).toMatchObject({
+    settings: { memberships: { [await workspace.queueId("Support")]: { tier: 1, weight: 1 } } },
+  });
+});

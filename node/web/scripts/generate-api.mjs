@@ -1,5 +1,6 @@
 // Writes `sdk/schema.d.ts` from the OpenAPI descriptions of the node at `KAIWA_URL` and `KAIWA_ADMIN_URL`. Unless both
-// are set, it starts a temporary node from `KAIWA_BIN`, which defaults to the debug build.
+// are set, it starts a temporary node from `KAIWA_BIN`, which defaults to the debug build. With `--json FILE`, it
+// writes the merged description instead.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -8,10 +9,11 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { parseArgs } from "node:util";
 import openapi, { astToString } from "openapi-typescript";
 
 async function download(origin) {
-  const response = await fetch(new URL("/openapi.json", origin));
+  const response = await fetch(new URL("/openapi.json?strict=true", origin));
   if (!response.ok) throw new Error(`${response.url} responded with status ${response.status}`);
   return response.json();
 }
@@ -58,6 +60,11 @@ async function downloadFromTemporaryNode() {
 
 const origins = [process.env.KAIWA_URL, process.env.KAIWA_ADMIN_URL];
 const description = await (origins.every(Boolean) ? downloadBoth(...origins) : downloadFromTemporaryNode());
+const { json } = parseArgs({ options: { json: { type: "string" } } }).values;
+if (json) {
+  writeFileSync(json, JSON.stringify(description));
+  process.exit();
+}
 // A request may omit a field that has a default.
 const types = astToString(await openapi(description, { defaultNonNullable: false, emptyObjectsUnknown: true }));
 const file = new URL("../sdk/schema.d.ts", import.meta.url);

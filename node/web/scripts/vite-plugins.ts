@@ -1,4 +1,4 @@
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import type { Plugin } from "vite";
 
 const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((name) => /^[a-z]{2}$/.test(name));
@@ -7,6 +7,24 @@ const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((n
 export function omitUnusedLocales(): Plugin {
   const id = new RegExp(`/react-(aria|stately).*/intl/(.*/)?(?!${LANGUAGES.join("|")})[a-z]{2}-[A-Z]{2}\\.m?js$`);
   return { name: "omit-unused-locales", load: { filter: { id }, handler: () => "export default undefined" } };
+}
+
+/** Adds a package to `licenses.txt`. Vite omits those that only a style sheet imports. */
+export function addLicense(name: string): Plugin {
+  const read = (file: string) => readFileSync(new URL(`../node_modules/${name}/${file}`, import.meta.url), "utf8");
+  return {
+    name: "add-license",
+    apply: "build",
+    generateBundle: {
+      order: "post",
+      handler(_options, bundle) {
+        const list = bundle["licenses.txt"];
+        if (list?.type !== "asset") return this.error("the bundle has no licenses.txt");
+        const { version, license } = JSON.parse(read("package.json"));
+        list.source = `${list.source}\n## ${name} - ${version} (${license})\n\n${read("LICENSE").trim()}\n`;
+      },
+    },
+  };
 }
 
 /** Lists the scripts and style sheets in a file that the page names, for `shell/prefetch.ts`. */

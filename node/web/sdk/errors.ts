@@ -36,3 +36,8 @@ export class ApiError extends Error {
 export function networkError(cause: unknown): ApiError {
   return new ApiError({ code: "network", detail: `the server could not be reached: ${String(cause)}` });
 }
+
+/** Throws if `signal` is aborted. React Native's signals have neither `throwIfAborted` nor `reason`. */
+export function throwIfAborted(signal?: AbortSignal): void {
+  if (signal?.aborted) throw signal.reason ?? new ApiError({ code: "canceled" });
+}

@@ -35,11 +35,17 @@ test("repeats a write on another node with the same key and body", async () => {
 });
 
 test.each([
-  "/v1/me/recovery-codes",
   "/v1/conversations/c/integration/notes",
   "/v1/conversations/c/files",
   "/v1/admin/tenants/t/report-schedules/weekly/send",
-])("does not repeat %s", async (path) => {
+])("repeats %s only under its first key", async (path) => {
+  const { http, requests } = setup([DOWN, ok()]);
+  await http.fetch(path, POST);
+  const keys = requests.map(({ headers }) => headers["idempotency-key"]);
+  expect(keys).toEqual([expect.any(String), keys[0]]);
+});
+
+test.each(["/v1/me/recovery-codes", "/v1/login/password"])("does not repeat %s", async (path) => {
   await expect(setup([DOWN, ok()]).http.fetch(path, POST)).rejects.toMatchObject({ code: "network" });
 });
 

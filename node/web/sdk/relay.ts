@@ -57,7 +57,7 @@ export async function exchange(url: string, request: PlainRequest, signal?: Abor
   return response;
 }
 
-/** Like `openLink`, through the relay worker. */
+/** Like `openLink`, through the relay worker. @internal */
 export function relayLink(worker: Worker, url: string, events: LinkEvents): Link {
   const { port1: port, port2 } = new MessageChannel();
   port.onmessage = ({ data: [event, text] }: MessageEvent<[keyof LinkEvents, string]>) => events[event](text);
@@ -72,7 +72,7 @@ export function relayLink(worker: Worker, url: string, events: LinkEvents): Link
   };
 }
 
-/** Like `exchange`, through the relay worker. */
+/** Like `exchange`, through the relay worker. @internal */
 export function relayExchange(
   worker: Worker,
   url: string,

@@ -1,4 +1,4 @@
-import { ApiError, networkError } from "./errors";
+import { ApiError, networkError, throwIfAborted } from "./errors";
 import { randomId } from "./instance";
 import type { NodePool } from "./nodes";
 import type { PlainRequest } from "./relay";
@@ -10,12 +10,9 @@ const TIMEOUT_MS = 60_000;
 const RETRY_FOR_MS = 15_000;
 /** The errors that another node may not have. */
 const NODE_ERRORS = ["network", "draining", "stopping", "not_ready", "no_leader"];
-const BUSY_ERRORS = ["outcome_unknown", "overloaded", "rate_limited", "tenant_throttled"];
+const BUSY_ERRORS = ["idempotency_key_in_use", "outcome_unknown", "overloaded", "rate_limited", "tenant_throttled"];
 /** The routes that may set a cookie or depend on the page's origin. They ignore idempotency keys. */
 const CREDENTIAL_ROUTES = /^\/v1\/(login|invitations|password-reset|me\/(passkeys|password|recovery-codes|totp|sso))/;
-/** Other routes that ignore idempotency keys and would have their effect twice. */
-const UNREPEATABLE_ROUTES =
-  /\/(files|integration\/notes|api-keys.*)$|^\/v1\/admin\/.*\/(invitations|password-reset|report-schedules\/[^/]+\/send)$/;
 
 /** A REST client that authenticates, fails over between nodes, and repeats writes under one idempotency key. */
 export class RestClient {
@@ -51,11 +48,9 @@ export class RestClient {
     const request: PlainRequest = { method: original.method, headers: Object.fromEntries(original.headers) };
     const isWrite = !["GET", "HEAD"].includes(request.method);
     const staysHome = isWrite && CREDENTIAL_ROUTES.test(pathname);
-    const canRepeat =
-      !isWrite || original.headers.has("tus-resumable") || !(staysHome || UNREPEATABLE_ROUTES.test(pathname));
     const body = isWrite ? await original.arrayBuffer() : undefined;
     if (body?.byteLength) request.body = body;
-    if (isWrite && canRepeat) request.headers["idempotency-key"] ??= `${this.#instance}-${++this.#number}`;
+    if (isWrite && !staysHome) request.headers["idempotency-key"] ??= `${this.#instance}-${++this.#number}`;
 
     let deadline: number | undefined;
     let hasRenewed = false;
@@ -79,7 +74,7 @@ export class RestClient {
       if (isNodeError) this.#nodes.avoid(node);
       const delay = Number(response?.headers.get("retry-after")) * 1000 || backoff(attempt);
       deadline ??= performance.now() + RETRY_FOR_MS;
-      if (!canRepeat || !(isNodeError || BUSY_ERRORS.includes(error.code)) || performance.now() + delay > deadline) {
+      if (staysHome || !(isNodeError || BUSY_ERRORS.includes(error.code)) || performance.now() + delay > deadline) {
         if (response && error.code !== "network") return response;
         throw error;
       }
@@ -103,9 +98,4 @@ export class RestClient {
       signal.removeEventListener("abort", abort);
     }
   }
-}
-
-/** React Native's signals have neither `throwIfAborted` nor `reason`. */
-function throwIfAborted(signal: AbortSignal): void {
-  if (signal.aborted) throw signal.reason ?? new ApiError({ code: "canceled" });
 }

@@ -1,10 +1,17 @@
 import { ApiError } from "./errors";
-import type { RestClient } from "./rest";
 
 /** A multiple of the server's part size, because the server discards an incomplete part. */
 const CHUNK_BYTES = 512 * 1024;
 const STALLS_MAX = 3;
 const TUS = { "tus-resumable": "1.0.0" };
+
+/** A client that retries, and throws an `ApiError` unless the status is 2xx. */
+export interface Fetcher {
+  fetch(
+    path: string,
+    request: { method: string; headers: Record<string, string>; body?: Blob; signal?: AbortSignal },
+  ): Promise<Response>;
+}
 
 export interface UploadOptions {
   /** Whether only staff can see the file. */
@@ -20,7 +27,7 @@ export interface UploadOptions {
   signal?: AbortSignal;
 }
 
-async function create(http: RestClient, conversation: string, file: File, options: UploadOptions): Promise<string> {
+async function create(http: Fetcher, conversation: string, file: File, options: UploadOptions): Promise<string> {
   const { signal } = options;
   const query = new URLSearchParams({ name: file.name, ...(options.private && { private: "true" }) });
   if (options.staged) query.set("staged", "true");
@@ -36,7 +43,7 @@ async function create(http: RestClient, conversation: string, file: File, option
 }
 
 /** Returns the offset of an upload, or `undefined` if it has expired or was rejected. */
-async function storedBytes(http: RestClient, path: string, signal?: AbortSignal): Promise<number | undefined> {
+async function storedBytes(http: Fetcher, path: string, signal?: AbortSignal): Promise<number | undefined> {
   const head = () =>
     http.fetch(path, { method: "HEAD", headers: TUS, signal }).catch((error) => {
       if (error instanceof ApiError && error.status === 404) return undefined;
@@ -53,7 +60,7 @@ async function storedBytes(http: RestClient, path: string, signal?: AbortSignal)
  * The upload is resumable (tus 1.0). If a node fails, it continues on another one, and the file is posted only once.
  */
 export async function upload(
-  http: RestClient,
+  http: Fetcher,
   conversation: string,
   file: File,
   options: UploadOptions = {},

@@ -6,34 +6,64 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use hmac::{Hmac, Mac};
-use policy::resources::{Secret, Webhook};
+use policy::resources::{Secret, Webhook, WebhookHeader};
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, header};
+use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::egress::{Egress, EgressError};
+use runtime::http_client::TokenSource;
 use runtime::limits::WEBHOOK_RESPONSE_TIMEOUT;
+use runtime::template_secrets::check_destination;
 use sha2::{Digest, Sha256};
+use tokio::time::timeout;
 
 use crate::{DeliveryOutcome, OutboundEvent};
 
 type SigningKey = Hmac<Sha256>;
 
-/// A webhook's URL and signing keys.
+/// A webhook's URL, signing keys and credentials.
 pub(super) struct WebhookEndpoint {
     egress: Egress,
     url: String,
     keys: Vec<SigningKey>,
+    /// The custom headers, or the reason why they cannot be sent, which the webhook's status then shows.
+    headers: Result<HeaderMap, String>,
+    oauth: Option<TokenSource>,
     /// Whether the body is an array of events.
     is_batched: bool,
 }
 
 impl WebhookEndpoint {
-    pub(super) fn new(egress: &Egress, webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
+    pub(super) fn new(
+        egress: &Egress,
+        tenant: TenantId,
+        webhook: &Webhook,
+        secret: impl Fn(&str) -> anyhow::Result<Secret>,
+    ) -> anyhow::Result<Self> {
+        let mut headers = Vec::new();
+        for header in &webhook.headers {
+            let secret = header.secret.as_deref().map(&secret).transpose()?;
+            let parsed = custom_header(header, secret.as_ref(), &webhook.url);
+            headers.push(parsed.map_err(|reason| format!("the header `{}` cannot be sent: {reason}", header.name)));
+        }
+        let oauth = match &webhook.oauth {
+            Some(client) => Some(TokenSource::new(egress, tenant, client, secret(&client.client_secret)?)),
+            None => None,
+        };
+        let secrets = webhook
+            .secrets
+            .iter()
+            .map(|name| secret(name))
+            .collect::<Result<Vec<_>, _>>()?;
         let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
         // Fail instead of sending unsigned requests.
         let keys = keys.ok_or_else(|| anyhow::anyhow!("a webhook secret is not in the `whsec_…` format"))?;
         Ok(Self {
             egress: egress.clone(),
             url: webhook.url.clone(),
+            headers: headers.into_iter().collect(),
+            oauth,
             is_batched: webhook.batch_size.is_some(),
             keys: keys
                 .iter()
@@ -63,13 +93,35 @@ impl WebhookEndpoint {
             .egress
             .request(Method::POST, &self.url)?
             .timeout(WEBHOOK_RESPONSE_TIMEOUT)
+            .headers(self.headers.clone().map_err(EgressError::Invalid)?)
             .header(header::CONTENT_TYPE, media_type)
             .header("webhook-id", &id)
             .header("webhook-timestamp", at_s)
             .header("webhook-signature", signatures(&self.keys, &id, at_s, &body))
             .body(body);
-        Ok(request.send().await?)
+        let Some(oauth) = &self.oauth else {
+            return Ok(request.send().await?);
+        };
+        // Waiting for a token must not keep an event in flight for longer than a plain request can.
+        let sent = timeout(WEBHOOK_RESPONSE_TIMEOUT, Box::pin(oauth.send(request))).await;
+        let (response, _) = sent.map_err(|_| EgressError::NoResponse("the request timed out".to_owned()))??;
+        Ok(response)
     }
+}
+
+fn custom_header(
+    header: &WebhookHeader,
+    secret: Option<&Secret>,
+    url: &str,
+) -> Result<(HeaderName, HeaderValue), String> {
+    let text = match secret {
+        Some(secret) => check_destination(secret, url).map(|()| secret.value.as_str())?,
+        None => header.value.as_deref().unwrap_or_default(),
+    };
+    let name = HeaderName::try_from(&header.name).map_err(|error| error.to_string())?;
+    let mut value = HeaderValue::try_from(text).map_err(|error| error.to_string())?;
+    value.set_sensitive(secret.is_some());
+    Ok((name, value))
 }
 
 /// Returns the `webhook-id` and the body of a batch. Two batches have the same ID only if they have the same events.
@@ -108,7 +160,7 @@ fn signatures(keys: &[SigningKey], id: &str, at_s: u64, body: &[u8]) -> String {
     keys.iter().map(sign).collect::<Vec<_>>().join(" ")
 }
 
-fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> DeliveryOutcome {
+fn classify_response(status: StatusCode, retry_after: Option<&HeaderValue>) -> DeliveryOutcome {
     let asked_s = retry_after.and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
     // Cap the delay at one day, so that a bad header cannot stall the webhook indefinitely.
     let asked_ms = asked_s.unwrap_or(0).min(86_400) * 1_000;
@@ -145,7 +197,7 @@ mod tests {
 
     #[test]
     fn response_status_determines_the_delivery_outcome() {
-        let later = header::HeaderValue::from_static("120");
+        let later = HeaderValue::from_static("120");
         assert_eq!(
             classify_response(StatusCode::NO_CONTENT, None),
             DeliveryOutcome::Delivered

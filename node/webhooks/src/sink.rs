@@ -48,12 +48,12 @@ impl Sink for WebhookSink {
         let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
             return Ok(());
         };
-        let mut secrets = Vec::new();
-        for name in &webhook.secrets {
-            secrets.extend(pages.resource::<Secret>(name)?);
-        }
+        let secret = |name: &str| {
+            let found = pages.resource::<Secret>(name)?;
+            found.ok_or_else(|| anyhow::anyhow!("the secret `{name}` was not found"))
+        };
         let endpoint = WebhookDestination {
-            receiver: WebhookEndpoint::new(&self.egress, &webhook, &secrets)?,
+            receiver: WebhookEndpoint::new(&self.egress, tenant, &webhook, secret)?,
             concurrency: Concurrency::new(webhook.concurrency),
             batch_size: webhook.batch_size.unwrap_or(1).into(),
             requests: self

@@ -1,15 +1,16 @@
-//! The command that stores closed conversations with their original timestamps.
+//! The command that stores contacts, and conversations with their original timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::Author;
+use crate::channels::ChannelAddress;
 use crate::contacts::ContactUpdate;
-use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, FileId, Millis, QueueId, Seq};
 use crate::payload::{Body, Principal, Value};
 
-/// A batch of closed conversations that go straight to storage, without entering the state.
+/// A batch of contacts and conversations. Only open conversations enter the state, and the rest goes straight to storage.
 ///
 /// The state cannot see which conversations are stored, so the proposer checks that these are not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +22,8 @@ pub struct Import {
     pub by: Principal,
     /// The conversations. At most [`crate::limits::IMPORT_BATCH_MAX`].
     pub conversations: Vec<ImportedConversation>,
+    /// The fields and addresses to add to contacts and companies that come without a conversation.
+    pub contacts: Vec<(CustomerId, ContactUpdate)>,
 }
 
 /// An imported conversation, or a part of one that does not fit into a command.
@@ -64,6 +67,33 @@ pub enum ImportedEntry {
     },
     /// The conversation was assigned to this agent.
     Joined(AgentId),
+    /// A file that was stored with [`crate::files::FileRole::Imported`].
+    File {
+        /// Who attached the file.
+        author: Author,
+        /// The file's ID.
+        file: FileId,
+        /// The file name.
+        name: String,
+        /// The media type of the content.
+        media_type: String,
+        /// The size, in bytes.
+        bytes: u64,
+        /// Whether only staff can see the file.
+        private: bool,
+    },
+}
+
+/// What is needed to continue an imported conversation that is not resolved.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenImport {
+    /// Whether the conversation waits for its customer. It has no effect without an assignee.
+    pub pending: bool,
+    /// Whether the customer's last message is unanswered.
+    pub awaiting_reply: bool,
+    /// The `Message-ID`s of the latest emails, which the customer's next reply refers to. At most
+    /// [`crate::limits::INBOUND_DEDUP_WINDOW`].
+    pub email_message_ids: Vec<String>,
 }
 
 /// Everything about an imported conversation except its transcript.
@@ -83,7 +113,7 @@ pub struct ImportSummary {
     pub assigned_at_ms: Option<Millis>,
     /// When an agent first wrote to the customer, if one did.
     pub first_reply_at_ms: Option<Millis>,
-    /// When the conversation was closed.
+    /// When the conversation was closed, or last changed if it is `open`.
     pub closed_at_ms: Millis,
     /// Whether the customer's issue was resolved.
     pub resolved: bool,
@@ -97,4 +127,8 @@ pub struct ImportSummary {
     pub rating: Option<(u8, Option<String>)>,
     /// The fields and addresses to add to the customer's contact.
     pub contact: Vec<ContactUpdate>,
+    /// Where future replies are sent, unless the customer reads them in the chat.
+    pub reach: Option<ChannelAddress>,
+    /// Present if the conversation is not resolved.
+    pub open: Option<OpenImport>,
 }

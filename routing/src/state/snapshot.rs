@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::idempotency::{Unpacked, Window, WindowKey};
 use super::moves::ShardMove;
 use super::report::Report;
+use super::request_results::RequestResults;
 use super::rows::agent::Agent;
 use super::rows::queue::Queue;
 use super::rows::records::{RecordRows, RecordTotals};
@@ -100,6 +101,7 @@ struct TenantHeader {
     agents: u64,
     streams: u64,
     windows: u64,
+    request_results: u64,
     queues: u64,
     report: ReportHeader,
 }
@@ -177,6 +179,7 @@ impl CapturedState {
                 agents: stored.agents.len() as u64,
                 streams: stored.streams.len() as u64,
                 windows: stored.windows.len() as u64,
+                request_results: stored.request_results.rows().len() as u64,
                 queues: stored.queues.len() as u64,
                 report: ReportHeader {
                     due_ms: stored.report.due_ms,
@@ -209,6 +212,7 @@ impl CapturedState {
             stored.agents.iter().try_for_each(|row| out.row_with_settings(row))?;
             out.rows(&stored.streams)?;
             out.windows(&stored.windows)?;
+            out.rows(stored.request_results.rows())?;
             out.rows(&stored.conversations)?;
             out.rows(stored.tombstones.rows())?;
             out.rows(&stored.emails)?;
@@ -565,6 +569,7 @@ impl FrameReader<'_> {
             agents: self.rows_by(header.agents, Self::row_with_settings)?,
             streams: self.rows(header.streams)?,
             windows: self.rows_by(header.windows, Self::window)?,
+            request_results: RequestResults::of(self.rows(header.request_results)?),
             conversations: self.rows(header.conversations)?,
             tombstones: Tombstones::of(self.rows(header.tombstones)?),
             emails: self.rows(header.emails)?,

@@ -65,6 +65,8 @@ fn imported() -> impl Strategy<Value = ImportedConversation> {
                 attributes: BTreeMap::new(),
                 rating: rating.map(|rating| (rating, None)),
                 contact: Vec::new(),
+                reach: None,
+                open: None,
             }),
         }
     })
@@ -208,6 +210,7 @@ impl World {
             expected: before.wrapping_sub(u64::from(is_stale)),
             by: admin(),
             conversations: vec![imported],
+            contacts: Vec::new(),
         };
         self.apply(Command::Import(Box::new(import)), None);
         let is_imported = self.stored.contains_key(&id);

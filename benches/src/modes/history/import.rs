@@ -111,7 +111,7 @@ fn conversation(site: &Site, plan: &Plan, number: u64) -> ImportConversation {
         queue: Some(queue),
         agent: Some(agent_name(agent)),
         started_at_ms,
-        closed_at_ms: started_at_ms + plan.messages * TURN_MS,
+        closed_at_ms: Some(started_at_ms + plan.messages * TURN_MS),
         resolved: Some(true),
         messages: (0..).zip(transcript.messages).map(message).collect(),
         ..ImportConversation::default()

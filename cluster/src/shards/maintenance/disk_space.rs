@@ -16,10 +16,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::environment::disk;
-use crate::limits::{
-    DISK_CHECK_INTERVAL, DISK_LOW_DIVISOR, DISK_LOW_ELECTION_DELAY, DISK_LOW_MAX_BYTES, DISK_LOW_MIN_BYTES,
-    DISK_USAGE_INTERVAL,
-};
+use crate::limits::{DISK_CHECK_INTERVAL, DISK_LOW_ELECTION_DELAY, DISK_USAGE_INTERVAL, disk_low_bytes};
 use crate::raft::frames::kind;
 use crate::shard::{Replica, TransferReason};
 use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
@@ -45,7 +42,7 @@ impl DiskSpace {
     /// Returns whether free space is below the low-space threshold. If `was_low`, the threshold is 50% higher to
     /// prevent flapping.
     fn is_low(self, was_low: bool) -> bool {
-        let mark = (self.total_bytes / DISK_LOW_DIVISOR).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES);
+        let mark = disk_low_bytes(self.total_bytes);
         self.free_bytes < if was_low { mark + mark / 2 } else { mark }
     }
 }

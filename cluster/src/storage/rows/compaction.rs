@@ -189,8 +189,8 @@ fn expected_bytes(shared: &Shared) -> io::Result<u64> {
 /// Fails if writing `bytes` would leave less than twice the space at which the node gives up its leadership.
 fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
     let disk = rustix::fs::statvfs(shared.folder.as_path())?;
-    let low = disk.f_blocks.saturating_mul(disk.f_frsize) / limits::DISK_LOW_DIVISOR;
-    let needed = bytes + 2 * low.clamp(limits::DISK_LOW_MIN_BYTES, limits::DISK_LOW_MAX_BYTES);
+    let low = limits::disk_low_bytes(disk.f_blocks.saturating_mul(disk.f_frsize));
+    let needed = bytes + 2 * low;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     if free < needed || is_set(NO_SPACE) {
         let reason = format!("the copy needs at least {needed} bytes of free disk space, but there are {free}");

@@ -8,7 +8,7 @@ use engine::metadata::{BackupRun, MetadataCommand};
 use engine::{AppState, Reply};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -21,7 +21,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 }
 
 /// A backup run in the cluster's history.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct RecordedBackup {
     /// The time at which the run finished, in Unix milliseconds.
     pub finished_at_ms: u64,
@@ -30,7 +30,7 @@ pub struct RecordedBackup {
 }
 
 /// The cluster's recent backup runs.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct BackupList {
     /// Up to 20 runs, newest first. The latest successful run is always included.
     pub backups: Vec<RecordedBackup>,

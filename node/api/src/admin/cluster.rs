@@ -282,7 +282,7 @@ pub async fn add_node(
 /// out, in which case you can repeat the request. Returns `unknown_node` if the node was never a member.
 #[utoipa::path(
     delete, path = "/v1/admin/cluster/nodes/{node}", tag = "cluster",
-    params(("node" = u64, Path, description = "The ID of the node.")),
+    params(("node" = u64, Path, minimum = 1, description = "The ID of the node.")),
     responses((status = 204)),
     extensions(("x-permission" = json!("operator")))
 )]

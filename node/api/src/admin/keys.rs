@@ -95,7 +95,7 @@ pub struct SigningKeyRequest {
 /// `bad_id` if the key ID is malformed or reserved, and `invalid` if the key material is not valid for the algorithm.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, pattern = "^[A-Za-z0-9._-]{1,64}$", description = "The key ID.")),
     responses((status = 204)),
     extensions(("x-permission" = json!("security:write")))
 )]
@@ -145,7 +145,7 @@ pub async fn put(
 /// Returns `unknown_key` if the tenant has no key with this ID.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, pattern = "^[A-Za-z0-9._-]{1,64}$", description = "The key ID.")),
     responses((status = 204)),
     extensions(("x-permission" = json!("security:write")))
 )]

@@ -206,7 +206,10 @@ pub async fn get(
 /// policy exceeds the size limit.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
-    params(("tenant" = String, Path, description = "The ID of the tenant."), SavePolicyParams),
+    params(
+        ("tenant" = String, Path, description = "The ID of the tenant."), SavePolicyParams,
+        ("If-Match" = Option<String>, Header, description = "The version that the active policy must have.", pattern = "^\"?[0-9]{1,15}\"?$")
+    ),
     responses((status = 200, body = SavePolicyResponse)),
     extensions(("x-permission" = json!("settings:write")))
 )]

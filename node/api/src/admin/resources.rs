@@ -352,7 +352,9 @@ async fn save(
     put, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources", request_body = AnyResource,
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
-        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
+        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams,
+        ("If-Match" = Option<String>, Header, description = "The version that the resource must have.", pattern = "^\"?[0-9]{1,15}\"?$"),
+        ("If-None-Match" = Option<String>, Header, description = "`*` creates the resource only if it does not exist.")
     ),
     responses((status = 200, body = ReceiptBody)),
     extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
@@ -393,7 +395,8 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
-        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
+        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams,
+        ("If-Match" = Option<String>, Header, description = "The version that the resource must have.", pattern = "^\"?[0-9]{1,15}\"?$")
     ),
     responses((status = 200, body = ReceiptBody)),
     extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
@@ -495,8 +498,6 @@ pub(crate) fn per_kind(mut description: Value) -> Value {
             let mut item = own(item);
             for (method, operation) in item.as_object_mut().into_iter().flatten() {
                 operation[PERMISSION_EXTENSION] = json!(resource_requirement(&kind, method == "get").to_string());
-                let id = operation["operationId"].as_str().unwrap_or_default();
-                operation["operationId"] = json!(id.replace("_kind", &format!("_{}", kind.word)));
                 if let Some(parameters) = operation["parameters"].as_array_mut() {
                     parameters.retain(|parameter| parameter["name"] != "kind");
                 }

@@ -59,6 +59,7 @@ pub struct RuleTestRequest {
     pub company: Option<String>,
     /// The conversation's initial tags.
     #[serde(default)]
+    #[schema(value_type = Vec<String>)]
     pub tags: BTreeSet<String>,
     /// The routing policy to test. Defaults to the active policy.
     #[serde(default)]

@@ -74,7 +74,7 @@ pub async fn list(
 /// Returns `unknown_skill` if the skill does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = SkillBody)),
     extensions(("x-permission" = json!("settings:read")))
 )]
@@ -95,7 +95,7 @@ pub async fn get(
 /// Returns `invalid` or `too_large` if the name or description is not valid.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings", request_body = SkillBody,
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = PolicyEditResponse)),
     extensions(("x-permission" = json!("settings:write")))
 )]
@@ -116,7 +116,7 @@ pub async fn put(
 /// Returns `unknown_skill` if the skill does not exist, and `in_use` if an agent has it or a conversation requests it.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = ReceiptBody)),
     extensions(("x-permission" = json!("settings:write")))
 )]

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::query::customers::{COMPANY_DOMAIN, COMPANY_NAME, Profile};
+use engine::service::addresses::is_domain;
 use engine::service::companies::visible_company;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -19,7 +20,7 @@ use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
 
 use super::{Company, CompanyRequest};
-use crate::contact_input::{conflict, is_domain};
+use crate::contact_input::conflict;
 
 /// Returns the ID of the company with this name, and creates the company if there is none.
 pub(crate) async fn find_or_create(state: &AppState, identity: &Identity, name: &str) -> Result<String, Problem> {

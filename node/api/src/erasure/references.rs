@@ -2,6 +2,7 @@
 
 use engine::executor::list_resources;
 use engine::query::customers::Profile;
+use engine::service::addresses::is_email;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
 use policy::resources::{BlocklistEntry, Resource};
@@ -11,8 +12,6 @@ use routing::ids::CustomerId;
 use routing::resources::ResourceChange;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
-
-use crate::contact_input::is_email;
 
 /// Returns the contact's addresses, including an email address that the customer provided.
 fn addresses(contact: &Profile) -> Vec<String> {

@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::exact::reference;
-use super::operation_id;
+use super::schemas::reference;
 
 /// Adds the routes under `/v1/connections`, and their schemas.
 ///
@@ -17,7 +16,6 @@ pub(super) fn describe(document: &mut Value) {
         ("post", "/v1/connections/send", send()),
         ("post", "/v1/connections/receive", receive()),
     ] {
-        operation["operationId"] = operation_id(path, method).into();
         operation["tags"] = json!(["connections"]);
         // The credential is in the body: first a token, then the connection ID.
         operation["x-permission"] = json!("public");

@@ -3,10 +3,10 @@
 //! This adds constraints that the Rust types do not express. It also names the schema of every enum variant, because
 //! client generators cannot handle anonymous ones.
 
-use std::collections::BTreeSet;
-
 use policy::schema_reader::{complete, tag_of};
 use serde_json::{Map, Value, json};
+
+use super::schemas::{operations, operations_mut, reachable, reference, referenced_name};
 
 /// The path parameters that are IDs, each with the name of its schema.
 const ID_PARAMETERS: [(&str, &str); 8] = [
@@ -20,21 +20,38 @@ const ID_PARAMETERS: [(&str, &str); 8] = [
     ("session", "SessionId"),
 ];
 
-pub(super) fn reference(name: &str) -> Value {
-    json!({"$ref": format!("#/components/schemas/{name}")})
-}
+/// The query parameters that a route requires, although they are optional in a type that it shares with other routes.
+/// Each row has the end of the path, the parameter and, if there is only one, its valid value.
+const REQUIRED_PARAMETERS: [(&str, &str, Option<&str>); 2] = [
+    ("/workforce/adherence/intervals", "agent", None),
+    ("/reports/agent-intervals", "report", Some("workload")),
+];
 
 /// Post-processes a generated OpenAPI document, adding the server's validation constraints and naming the schemas of
 /// enum variants.
 pub(super) fn refine(mut document: Value) -> Value {
+    if let Some(integer) = document["components"]["schemas"]
+        .as_object_mut()
+        .and_then(|all| all.remove("u64"))
+    {
+        inline_u64(&mut document, &integer);
+    }
     complete(&mut document);
-    parameters(&mut document);
+    for (path, _, operation) in operations_mut(&mut document) {
+        refine_parameters(operation);
+        mark_required_parameter(path, operation);
+        mark_binary_bodies(operation);
+    }
+    if let Some(schemas) = document["components"]["schemas"].as_object_mut() {
+        extract_variant_schemas(schemas);
+    }
+    let bodies = operations(&document).map(|(.., operation)| &operation["requestBody"]);
+    let in_requests = reachable(&document, bodies);
     let mut schemas = match document["components"]["schemas"].take() {
         Value::Object(schemas) => schemas,
         _ => Map::new(),
     };
-    extract_variant_schemas(&mut schemas);
-    for name in request_schemas(&document, &schemas) {
+    for name in in_requests {
         if let Some(schema) = schemas.get_mut(&name)
             && schema["properties"].is_object()
             // CloudEvents allows any extension attribute.
@@ -52,22 +69,28 @@ pub(super) fn refine(mut document: Value) -> Value {
     document
 }
 
-/// Returns every operation with its HTTP method.
-fn operations(document: &mut Value) -> impl Iterator<Item = (&String, &mut Value)> {
-    let paths = document["paths"].as_object_mut().into_iter().flatten();
-    paths.flat_map(|(_, item)| item.as_object_mut().into_iter().flatten())
+/// Replaces the references to `u64`, which utoipa turns into a named schema where a field uses a type alias.
+fn inline_u64(value: &mut Value, integer: &Value) {
+    let is_reference = referenced_name(value) == Some("u64");
+    match value {
+        Value::Object(keywords) if is_reference => {
+            keywords.remove("$ref");
+            keywords.extend(integer.as_object().cloned().unwrap_or_default());
+        }
+        Value::Object(members) => members.values_mut().for_each(|member| inline_u64(member, integer)),
+        Value::Array(list) => list.iter_mut().for_each(|element| inline_u64(element, integer)),
+        _ => {}
+    }
 }
 
 /// Marks a request body as optional if it has no required fields. `PUT` bodies stay required, because they replace an
 /// object.
 fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
-    for (_, operation) in operations(document).filter(|(method, _)| *method != "put") {
+    for (.., operation) in operations_mut(document).filter(|(_, method, _)| *method != "put") {
         let Some(body) = operation.get_mut("requestBody") else {
             continue;
         };
-        let mut named = Vec::new();
-        collect_references(&body["content"]["application/json"]["schema"], &mut named);
-        let schema = named.first().and_then(|name| schemas.get(name));
+        let schema = referenced_name(&body["content"]["application/json"]["schema"]).and_then(|name| schemas.get(name));
         // The schema of a struct without fields has no `properties`.
         let is_struct = |schema: &Value| schema["properties"].is_object() || schema["additionalProperties"] == false;
         if schema.is_some_and(|schema| is_struct(schema) && schema.get("required").is_none()) {
@@ -76,29 +99,44 @@ fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
     }
 }
 
-fn parameters(document: &mut Value) {
-    let parameters = operations(document).flat_map(|(_, operation)| {
-        operation
-            .get_mut("parameters")
-            .and_then(Value::as_array_mut)
-            .into_iter()
-            .flatten()
-    });
-    for parameter in parameters {
-        let name = parameter["name"].as_str().unwrap_or_default();
-        let of_path = parameter["in"] == "path";
-        let id = ID_PARAMETERS
-            .iter()
-            .find(|(known, _)| of_path && *known == name)
-            .map(|(_, id)| reference(id));
-        let schema = match name {
-            "kid" => Some(json!({"type": "string", "pattern": "^[A-Za-z0-9._-]{1,64}$"})),
-            "skill" => Some(json!({"type": "string", "minLength": 1, "maxLength": 64})),
-            "node" | "shard" if of_path => Some(json!({"type": "integer", "minimum": 1, "maximum": u32::MAX})),
-            _ => id,
-        };
-        if let Some(schema) = schema {
-            parameter["schema"] = schema;
+/// Gives the IDs in a path their schemas. A parameter that declares more than `String` keeps its own schema.
+/// Also removes `null` from the types of optional headers, which clients would send as text.
+fn refine_parameters(operation: &mut Value) {
+    let parameters = operation.get_mut("parameters").and_then(Value::as_array_mut);
+    for parameter in parameters.into_iter().flatten() {
+        if parameter["in"] == "path"
+            && parameter["schema"] == json!({"type": "string"})
+            && let Some((_, id)) = ID_PARAMETERS.iter().find(|(name, _)| parameter["name"] == *name)
+        {
+            parameter["schema"] = reference(id);
+        }
+        if parameter["in"] == "header" && parameter["schema"]["type"][1] == "null" {
+            parameter["schema"]["type"] = parameter["schema"]["type"][0].take();
+        }
+    }
+}
+
+fn mark_required_parameter(path: &str, operation: &mut Value) {
+    let Some((_, name, only_value)) = REQUIRED_PARAMETERS.into_iter().find(|row| path.ends_with(row.0)) else {
+        return;
+    };
+    let parameters = operation["parameters"].as_array_mut().into_iter().flatten();
+    for parameter in parameters.filter(|parameter| parameter["name"] == name) {
+        parameter["required"] = json!(true);
+        if let Some(value) = only_value {
+            parameter["schema"] = json!({"type": "string", "enum": [value]});
+            parameter["description"] = json!(format!("Must be `{value}`."));
+        }
+    }
+}
+
+/// Describes `Vec<u8>` bodies as bytes. utoipa describes them as JSON arrays of integers.
+fn mark_binary_bodies(value: &mut Value) {
+    for (key, member) in value.as_object_mut().into_iter().flatten() {
+        if !key.ends_with("json") && member["schema"]["items"]["type"] == "integer" {
+            member["schema"] = json!({"type": "string", "format": "binary"});
+        } else {
+            mark_binary_bodies(member);
         }
     }
 }
@@ -148,31 +186,4 @@ pub(super) fn pascal_case(word: &str) -> String {
         .filter(|part| !part.is_empty())
         .map(capital)
         .collect()
-}
-
-/// Returns the names of the schemas that request bodies use, directly or indirectly.
-fn request_schemas(document: &Value, schemas: &Map<String, Value>) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    let mut open = Vec::new();
-    let paths = document["paths"].as_object().into_iter().flatten();
-    let operations = paths.flat_map(|(_, item)| item.as_object().into_iter().flatten());
-    operations.for_each(|(_, operation)| collect_references(&operation["requestBody"], &mut open));
-    while let Some(name) = open.pop() {
-        if found.insert(name.clone()) {
-            collect_references(&schemas[&name], &mut open);
-        }
-    }
-    found
-}
-
-fn collect_references(value: &Value, found: &mut Vec<String>) {
-    match value {
-        Value::Object(fields) => {
-            let name = fields.get("$ref").and_then(|to| to.as_str()?.rsplit('/').next());
-            found.extend(name.map(str::to_owned));
-            fields.values().for_each(|value| collect_references(value, found));
-        }
-        Value::Array(list) => list.iter().for_each(|value| collect_references(value, found)),
-        _ => {}
-    }
 }

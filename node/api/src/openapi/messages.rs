@@ -6,12 +6,22 @@ use protocol::frames::{ClientFrame, ServerFrame, VERSION};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-use super::exact::{pascal_case, reference};
+use super::exact::pascal_case;
+use super::schemas::{elements, reference, referenced_name};
 
 /// The type of the event for a transcript entry that no longer exists. Other entries have one type per kind.
 const ERASED_ENTRY: &str = "conversation.entry";
 /// The placeholder variant for values from newer versions, which a node never sends.
 const UNKNOWN: &str = "unknown";
+/// The headers of [Standard Webhooks](https://www.standardwebhooks.com), with their descriptions.
+const SIGNATURE_HEADERS: [(&str, &str); 3] = [
+    ("webhook-id", "The ID of the delivery."),
+    ("webhook-timestamp", "The time of this attempt, in Unix seconds."),
+    (
+        "webhook-signature",
+        "One Standard Webhooks signature per secret, separated by spaces.",
+    ),
+];
 
 /// Adds the schemas of frames and events, the `x-frames` index and `webhooks`. The result refers to the schemas of enum
 /// variants by the names that [`super::exact::refine`] gives them afterward.
@@ -23,6 +33,11 @@ pub(super) fn describe(mut document: Value) -> Value {
     schemas["RichMessage"] = rich_message;
     document["x-frames"] = json!({"client": client, "server": server});
     document["webhooks"] = webhooks.into();
+    if document["components"]["schemas"]["BotRequest"].is_object()
+        && let Some(bot) = document["paths"].get_mut("/v1/admin/tenants/{tenant}/resources/bot/{name}")
+    {
+        bot["put"]["callbacks"] = json!({"bot_turn": {"{$request.body#/url}": bot_turn()}});
+    }
     document
 }
 
@@ -36,10 +51,6 @@ fn schema_of<T: ToSchema>(schemas: &mut Value) -> Value {
     json!(T::schema())
 }
 
-fn elements(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
 /// Returns the value of a variant's tag property.
 fn tag<'a>(variant: &'a Value, property: &str) -> &'a str {
     variant["properties"][property]["enum"][0].as_str().unwrap_or_default()
@@ -47,7 +58,7 @@ fn tag<'a>(variant: &'a Value, property: &str) -> &'a str {
 
 /// Adds the properties of `part` to `object`. Client generators need one object where utoipa produces `allOf`.
 fn merge(object: &mut Value, part: &Value, schemas: &Value) {
-    if let Some((_, name)) = part["$ref"].as_str().and_then(|target| target.rsplit_once('/')) {
+    if let Some(name) = referenced_name(part) {
         merge(object, &schemas[name], schemas);
     }
     for inner in elements(&part["allOf"]) {
@@ -110,7 +121,7 @@ fn flatten_entry_variants(schemas: &mut Value) {
     }
 }
 
-/// Adds the schemas of each event type and its data, and returns the document's `webhooks`.
+/// Adds the schemas of each event type and its data and their union `Event`, and returns the document's `webhooks`.
 fn events(schemas: &mut Value) -> Map<String, Value> {
     let envelope = schema_of::<FeedEvent>(schemas);
     let (payloads, entry) = (
@@ -135,7 +146,7 @@ fn events(schemas: &mut Value) -> Map<String, Value> {
         };
         types.insert(kind.to_owned(), (payload["description"].clone(), data));
     }
-    let mut webhooks = Map::new();
+    let (mut webhooks, mut variants, mut mapping) = (Map::new(), Vec::new(), Map::new());
     for (kind, (description, mut data)) in types {
         let name = format!("{}Event", pascal_case(&kind));
         if data["properties"].is_object() {
@@ -147,13 +158,57 @@ fn events(schemas: &mut Value) -> Map<String, Value> {
         event["properties"]["type"] = json!({"type": "string", "enum": [kind], "description": "The event type."});
         event["properties"]["data"] = data;
         schemas[&name] = event;
-        let operation = json!({
-            "operationId": format!("on_{}", kind.replace('.', "_")),
-            "description": description,
-            "requestBody": {"required": true, "content": {"application/cloudevents+json": {"schema": reference(&name)}}},
-            "responses": {"2XX": {"description": "The event was received."}},
-        });
-        webhooks.insert(kind, json!({"post": operation}));
+        variants.push(reference(&name));
+        mapping.insert(kind.clone(), reference(&name)["$ref"].take());
+        webhooks.insert(kind.clone(), webhook(&kind, &name, &description));
+    }
+    schemas["Event"] = json!({
+        "description": "An event in the CloudEvents JSON format. Its `type` determines its `data`.",
+        "oneOf": variants,
+        "discriminator": {"propertyName": "type", "mapping": mapping},
+    });
+    if let Some(item) = schemas.pointer_mut("/FeedPageBody/properties/events/items") {
+        *item = reference("Event");
     }
     webhooks
+}
+
+fn signature_headers() -> [Value; 3] {
+    SIGNATURE_HEADERS.map(|(name, text)| {
+        json!({"name": name, "in": "header", "required": true, "description": text, "schema": {"type": "string"}})
+    })
+}
+
+/// Describes the request that a webhook bot receives.
+fn bot_turn() -> Value {
+    let content = |name| json!({"application/json": {"schema": reference(name)}});
+    json!({"post": {
+        "operationId": "on_bot_turn",
+        "summary": "Asks a webhook bot for its next actions.",
+        "parameters": signature_headers(),
+        "requestBody": {"required": true, "content": content("BotRequest")},
+        "responses": {"200": {"description": "The bot's actions.", "content": content("BotResponse")}},
+    }})
+}
+
+/// Describes the request that delivers an event of type `kind`, whose schema has the given `name`.
+fn webhook(kind: &str, name: &str, description: &Value) -> Value {
+    json!({"post": {
+        "operationId": format!("on_{}", kind.replace('.', "_")),
+        "summary": kind,
+        "description": description,
+        "parameters": signature_headers(),
+        "requestBody": {
+            "description": "One event. A webhook that has a `batch_size` receives arrays of events of any type instead.",
+            "required": true,
+            "content": {
+                "application/cloudevents+json": {"schema": reference(name)},
+                "application/cloudevents-batch+json": {"schema": {"type": "array", "items": reference("Event")}},
+            },
+        },
+        "responses": {
+            "2XX": {"description": "The event was received."},
+            "410": {"description": "The endpoint is gone, so the webhook stops."},
+        },
+    }})
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine::measures::{HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE};
-use engine::service::reads::load_secrets;
+use engine::service::reads::{load_oauth, load_secrets};
 use engine::{AppState, query};
 use knowledge::article_url;
 use knowledge::retrieval::{self, ArticleHit, Scope, Search};
@@ -527,7 +527,9 @@ impl<'a> FlowRun<'a> {
             .chain([("secrets", secrets.placeholders()), ("sensitive", &sensitive)])
             .collect();
         let names: Vec<_> = over.iter().map(|(name, _)| *name).collect();
-        let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
+        let oauth = load_oauth(self.state, self.turn.tenant, call.oauth.as_ref()).await?;
+        let request =
+            Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?.with_oauth(oauth);
         let answer = timeout_at(self.deadline, request.call(&self.state.egress, &secrets, &over)).await;
         let mut answer = answer
             .map_err(|_| "the HTTP request timed out".to_owned())?

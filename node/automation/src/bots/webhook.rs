@@ -7,20 +7,23 @@ use backon::{ExponentialBuilder, Retryable};
 use engine::measures::HandoffReason;
 use engine::message_text::full_text;
 use engine::{AppState, interactive, query};
-use knowledge::retrieval::{self, Scope, Search};
+use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use policy::resources::{Bot, Flow, Secret};
+use protocol::attribute::{Attribute, AttributeOrNull};
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use routing::command::Body;
 use routing::event::{ConversationView, Entry};
-use routing::rich::RICH;
+use routing::ids::ConversationId;
+use routing::rich::{RICH, RichAnswer, RichMessage};
 use routing::turn::BotOutcome;
 use runtime::egress::{Egress, EgressError};
 use runtime::http_client::read_limited;
 use runtime::problem::Problem;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
+use utoipa::{OpenApi, ToSchema};
 use webhooks::sending::signed;
 
 use super::talk::{BotTurn, message_text};
@@ -29,33 +32,90 @@ const RESPONSE_MAX_BYTES: usize = 96 << 10;
 /// The delay before the first retry of a failed request to a bot's webhook. It doubles with each further retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct BotReply {
+/// The schemas of the request and the response, for the OpenAPI document.
+#[derive(OpenApi)]
+#[openapi(components(schemas(BotRequest, BotResponse)))]
+pub(crate) struct Schemas;
+
+/// The request that a webhook bot receives when it gets a conversation, and whenever the customer writes.
+#[derive(Serialize, ToSchema)]
+struct BotRequest {
+    /// The ID of the conversation.
+    conversation: ConversationId,
+    /// The ID of the customer.
+    customer: String,
+    /// The name of the channel.
+    channel: String,
+    /// The code of the language in which to answer.
+    language: String,
+    /// The customer's messages since the bot's last reply. Empty if there are none.
+    text: String,
+    /// The messages among the last 60 transcript entries.
+    messages: Vec<BotRequestMessage>,
+    /// The conversation's attributes.
+    #[schema(value_type = BTreeMap<String, Attribute>)]
+    attributes: Value,
+    /// The attributes that the customer cannot forge.
+    #[schema(value_type = BTreeMap<String, Attribute>)]
+    trusted: Value,
+    /// Up to three articles that match `text`.
+    articles: Vec<ArticleHit>,
+    /// The customer's answers to interactive messages since the bot's last reply.
+    answers: Vec<RichAnswer>,
+}
+
+/// A message in the transcript that a webhook bot receives.
+#[derive(Serialize, ToSchema)]
+struct BotRequestMessage {
+    /// The sequence number of the entry.
+    seq: u64,
+    /// `customer` or `agent`.
+    role: &'static str,
+    /// The message as plain text.
+    text: String,
+}
+
+/// The actions with which a webhook bot responds.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct BotResponse {
+    /// Up to 16 messages to send.
+    #[serde(default)]
     say: Vec<BotMessage>,
-    /// The reply options for the last message in `say`.
+    /// The quick replies of the last message in `say`.
+    #[serde(default)]
     choices: Vec<String>,
-    /// Attributes that the bot has verified, which are stored as trusted.
+    /// Attributes that the bot has verified, which are stored as trusted. `null` removes one.
+    #[serde(default)]
+    #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     set: BTreeMap<String, Value>,
-    /// Attributes that the customer has provided, which are stored as untrusted.
+    /// Attributes that the customer has provided, which are stored as untrusted. `null` removes one.
+    #[serde(default)]
+    #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     heard: BTreeMap<String, Value>,
-    handoff: Option<HandoffTarget>,
+    /// Hands the conversation off to a person.
+    handoff: Option<BotHandoff>,
+    /// Whether to close the conversation.
+    #[serde(default)]
     end: bool,
 }
 
-#[derive(Deserialize)]
+/// A message from a webhook bot: plain text or an interactive message.
+#[derive(Deserialize, ToSchema)]
 #[serde(untagged, expecting = "each item of `say` must be a string or an object")]
 enum BotMessage {
     Text(String),
-    /// The fields of a [`routing::rich::RichMessage`].
+    #[schema(value_type = RichMessage)]
     Rich(Map<String, Value>),
 }
 
-/// The names of the queue and agent that should receive a handoff.
-#[derive(Deserialize)]
+/// The queue and agent that should receive a handoff.
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct HandoffTarget {
+struct BotHandoff {
+    /// The name of the queue. Defaults to the bot's `handoff_queue`.
     queue: Option<String>,
+    /// The name of an agent to try first.
     agent: Option<String>,
 }
 
@@ -77,10 +137,17 @@ pub(super) async fn request_turn(
     };
     let articles = retrieval::search(state, tenant, search).await?;
     let (messages, answers) = history(entries, view.features.bot.as_ref().map_or(0, |saved| saved.read));
-    let body = json!({
-        "conversation": view.conversation, "customer": view.customer, "channel": talk.channel, "language": talk.language,
-        "text": text, "messages": messages, "attributes": attributes, "trusted": trusted, "articles": articles,
-        "answers": answers,
+    let body = json!(BotRequest {
+        conversation: view.conversation,
+        customer: view.customer.0.clone(),
+        channel: talk.channel.clone(),
+        language: talk.language.clone(),
+        text,
+        messages,
+        attributes,
+        trusted,
+        articles,
+        answers,
     });
     let id = format!("{}-{}", view.conversation, view.last_seq);
     let reply = match call(&state.egress, bot, secret.as_ref(), &id, &body.to_string()).await {
@@ -120,18 +187,22 @@ pub(super) async fn request_turn(
 }
 
 /// Returns the request's `messages`, and its `answers`, which follow both the last reply and the entry `read`.
-fn history(entries: &[Entry], read: u64) -> (Vec<Value>, Vec<Value>) {
+fn history(entries: &[Entry], read: u64) -> (Vec<BotRequestMessage>, Vec<RichAnswer>) {
     let (mut messages, mut answers) = (Vec::new(), Vec::new());
     for (index, entry) in entries.iter().enumerate() {
         let Some((is_customer, text)) = message_text(entry) else {
             continue;
         };
         let role = if is_customer { "customer" } else { "agent" };
-        messages.push(json!({"seq": entry.seq, "role": role, "text": text}));
+        messages.push(BotRequestMessage {
+            seq: entry.seq,
+            role,
+            text,
+        });
         if !is_customer {
             answers.clear();
         } else if entry.seq > read {
-            answers.extend(interactive::answer_in(entry, &entries[..index]).map(|answer| json!(answer)));
+            answers.extend(interactive::answer_in(entry, &entries[..index]));
         }
     }
     (messages, answers)
@@ -197,7 +268,13 @@ impl From<EgressError> for BotCallError {
 
 /// Calls the bot's webhook, retrying transient failures until the bot's timeout expires. The retries hide a brief
 /// restart of the bot's server from customers.
-async fn call(egress: &Egress, bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
+async fn call(
+    egress: &Egress,
+    bot: &Bot,
+    secret: Option<&Secret>,
+    id: &str,
+    body: &str,
+) -> Result<BotResponse, String> {
     let mut why = "the request timed out".to_owned();
     let backoff = ExponentialBuilder::new()
         .with_min_delay(INITIAL_BACKOFF)
@@ -225,7 +302,7 @@ async fn call_once(
     secret: Option<&Secret>,
     id: &str,
     body: &str,
-) -> Result<BotReply, BotCallError> {
+) -> Result<BotResponse, BotCallError> {
     let request = egress
         .request(Method::POST, bot.url.as_deref().unwrap_or_default())?
         // Overrides the client's own timeout, which may be shorter.

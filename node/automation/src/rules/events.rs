@@ -38,6 +38,7 @@ pub(super) struct CloudEvent {
     #[schema(min_length = 1, example = "com.example.cart.abandoned")]
     pub event_type: String,
     /// A conversation's ID, a contact's customer ID, or a contact's verified address as a `mailto:` or `tel:` URI.
+    /// Required unless `kaiwasubject` is set.
     #[schema(example = "mailto:hana@example.org")]
     pub subject: Option<String>,
     /// An extension that takes the place of `subject`, for producers that use `subject` for something else.

@@ -135,7 +135,10 @@ async fn get(
 /// the address is taken, and `invalid_address`, `invalid_value` or `destination_not_allowed` for a wrong setting.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}", tag = "channels", request_body = MailboxSettings,
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
+    params(
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account."),
+        ("If-None-Match" = Option<String>, Header, description = "`*` creates the mailbox only if it does not exist.")
+    ),
     responses((status = 200, body = MailboxDetails)),
     extensions(("x-permission" = json!("settings:write")))
 )]

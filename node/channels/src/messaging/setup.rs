@@ -122,7 +122,10 @@ async fn get_messaging_account(
 /// `missing_field`, `unknown_field`, `invalid_value` or `destination_not_allowed` for a wrong setting.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}", tag = "channels", request_body = MessagingAccountSettings,
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
+    params(
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account."),
+        ("If-None-Match" = Option<String>, Header, description = "`*` creates the account only if it does not exist.")
+    ),
     responses((status = 200, body = MessagingAccount)),
     extensions(("x-permission" = json!("settings:write")))
 )]

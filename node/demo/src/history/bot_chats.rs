@@ -59,7 +59,7 @@ fn conversation(personas: &Personas, chat: &BotChat, day: u64, number: u64) -> O
         },
         queue: Some("Support".to_owned()),
         started_at_ms,
-        closed_at_ms: started_at_ms + 120_000,
+        closed_at_ms: Some(started_at_ms + 120_000),
         rating: chat.rating,
         messages: vec![message(None, 0, question)],
         ..ImportConversation::default()

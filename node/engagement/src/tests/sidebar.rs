@@ -7,7 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, QUEUE, agent, customer, supervisor};
+use testing::{OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 #[tokio::test]
 async fn external_participant_joins_and_replies_through_a_channel() {
@@ -135,6 +135,16 @@ async fn integration_returns_cards_and_accepts_notes() {
         .await
         .ok();
     assert_eq!(*seen.lock(), [json!({"to": 7, "note": "aiko: wants it on Monday"})]);
+    // A system that fails may still have stored the note, so a retry must not send it again.
+    for expected in [
+        (502, "integration_unavailable"),
+        (410, "idempotency_result_unavailable"),
+    ] {
+        let body = json!({"integration": "away", "text": "once"}).to_string();
+        let mut request = TestNode::request("POST", &format!("{path}/notes"), Some(&agent("aiko")), Some(body));
+        request.headers_mut().insert("idempotency-key", "note".parse().unwrap());
+        assert_eq!(TestNode::send(&rig.public, request).await.problem(), expected);
+    }
 
     assert_eq!(rig.get(&format!("{path}?name=shop"), &agent("bert")).await.status, 404);
     assert_eq!(
@@ -154,8 +164,11 @@ async fn campaign_requires_consent_and_honors_opt_out() {
     rig.resource("customer_field", "offers", json!({"type": "bool"}))
         .await
         .ok();
+    // Sending hours cannot include the last minute of a day, so choose a time zone in which it is morning.
+    let utc_hour = runtime::clock::now_ms() / 3_600_000 % 24;
+    let time_zone = if utc_hour < 12 { "UTC" } else { "Etc/GMT+12" };
     let campaign = json!({
-        "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": "UTC", "start_time": "00:00", "end_time": "23:59",
+        "account": "pigeon", "text": "Good day, {{ name }}.", "consent_field": "offers", "time_zone": time_zone, "start_time": "00:00", "end_time": "23:59",
         "queue": QUEUE, "per_minute_max": 60000,
     });
     rig.resource("campaign", "october", campaign).await.ok();

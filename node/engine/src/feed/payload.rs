@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use protocol::attribute::{Attribute, AttributeOrNull};
-use protocol::conversation::TranscriptEntry;
+use protocol::conversation::{EntryContent, TranscriptEntry};
 use routing::ids::{AgentId, Channel, ConversationId};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use utoipa::ToSchema;
+use utoipa::{PartialSchema, ToSchema};
 
 use super::changes::{ContactAddressChange, ContactMergeChange, ConversationChanges, OrderRecorded, SurveyAnswered};
 
@@ -56,11 +56,17 @@ pub enum EventPayload {
         /// The erased conversation.
         conversation: ConversationId,
     },
-    /// A closed conversation was imported. Only consumers that name this type in full receive it.
+    /// A conversation was imported. Only consumers that name this type in full receive it.
     #[serde(rename = "conversation.imported")]
     ConversationImported {
         /// The imported conversation.
         conversation: ConversationId,
+    },
+    /// An import created or completed a contact or company. Only consumers that name this type in full receive it.
+    #[serde(rename = "customer.imported")]
+    CustomerImported {
+        /// The ID of the contact or company, or `null` if it has since been erased.
+        customer: Option<String>,
     },
     /// A quality review was submitted, acknowledged, disputed, changed or deleted. Read it from `/v1/quality/reviews`.
     #[serde(rename = "review.changed")]
@@ -140,7 +146,32 @@ pub enum EventPayload {
     },
 }
 
+/// Returns the values of the property `tag` in the schema of a tagged enum.
+fn tag_values(schema: &Value, tag: &str) -> Vec<String> {
+    let own = schema["properties"][tag]["enum"][0].as_str().map(str::to_owned);
+    let parts = ["oneOf", "allOf"]
+        .into_iter()
+        .filter_map(|keyword| schema[keyword].as_array())
+        .flatten();
+    parts.flat_map(|part| tag_values(part, tag)).chain(own).collect()
+}
+
 impl EventPayload {
+    /// Returns all event types, such as `conversation.message`, in alphabetical order.
+    pub fn types() -> Vec<String> {
+        let mut types = tag_values(&json!(Self::schema()), "type");
+        let entries = tag_values(&json!(EntryContent::schema()), "kind");
+        types.extend(
+            entries
+                .iter()
+                .filter(|kind| *kind != "unknown")
+                .map(|kind| Self::entry_type(kind)),
+        );
+        types.sort();
+        types.dedup();
+        types
+    }
+
     /// Returns the type of the event for a new transcript entry of this `kind`.
     pub fn entry_type(kind: &str) -> String {
         match kind {

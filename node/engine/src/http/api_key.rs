@@ -38,6 +38,10 @@ pub fn scopes_of(key: &ApiKey) -> Permissions {
 /// Returns `api_key_invalid` (401) if the key's creator is disabled or was removed. Also fails if a query fails.
 pub async fn api_key_identity(backend: &dyn Backend, verified: &VerifiedApiKey) -> Result<Identity, Problem> {
     let identity = current_access(backend, verified.tenant, &verified.key).await?;
+    let identity = identity.map(|identity| Identity {
+        permissions: identity.permissions.intersection(verified.scopes),
+        ..identity
+    });
     identity.ok_or_else(|| {
         runtime::metrics::auth_failure("disabled");
         let detail = "the member who created this API key no longer has access; another member can rotate the key";

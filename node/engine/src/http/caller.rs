@@ -58,8 +58,12 @@ impl Administrator {
     }
 }
 
-/// The `Idempotency-Key` header, whose value has the form `<instance>-<number>`.
+/// The `Idempotency-Key` header.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// The header that marks the response to a request that had already been carried out.
+pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+/// The maximum length of an idempotency key, without its quotes.
+pub const IDEMPOTENCY_KEY_MAX_BYTES: usize = 255;
 /// The `X-Api-Key` header, an alternative to `Authorization: Bearer` for admin API keys.
 pub const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 
@@ -67,16 +71,31 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestKey {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let Some(value) = parts.headers.get(IDEMPOTENCY_KEY) else {
-            return Ok(Self::own());
-        };
-        value.to_str().ok().and_then(Self::parse).ok_or_else(|| {
-            Problem::bad_request(
-                "bad_idempotency_key",
-                "Idempotency-Key must have the form <instance>-<number>, with two unsigned 64-bit integers",
-            )
-        })
+        // The router's idempotency layer derives the key, because that needs the body.
+        match parts.extensions.get::<Self>() {
+            Some(key) => Ok(*key),
+            None => idempotency_key(&parts.headers).map(|_| Self::own()),
+        }
     }
+}
+
+/// Returns the value of the `Idempotency-Key` header. The IETF draft puts it in quotes and Stripe does not, so both
+/// forms name the same key.
+///
+/// # Errors
+/// Returns `bad_idempotency_key` (400) unless the key has 1 to 255 printable ASCII characters.
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+    let Some(value) = headers.get(IDEMPOTENCY_KEY) else {
+        return Ok(None);
+    };
+    let text = value.to_str().unwrap_or_default().trim();
+    let unquoted = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let key = unquoted.unwrap_or(text);
+    if key.is_empty() || key.len() > IDEMPOTENCY_KEY_MAX_BYTES || key.contains('\t') {
+        let detail = format!("`Idempotency-Key` must have 1 to {IDEMPOTENCY_KEY_MAX_BYTES} printable ASCII characters");
+        return Err(Problem::bad_request("bad_idempotency_key", detail));
+    }
+    Ok(Some(key))
 }
 
 /// Returns the credential in the `Authorization: Bearer` header, or `None` if it is missing or empty.

@@ -560,6 +560,17 @@ impl CustomerRows<'_> {
         Ok(whose)
     }
 
+    /// Returns whether an erased contact had this address. Its rows remain under the address's hash, but are unreadable.
+    pub(super) fn had_erased_owner(&self, channel: &Channel, address: &str) -> io::Result<bool> {
+        let key = |index| address_key(self.tenant, self.decryptor.keys(), channel, address, index, 0);
+        for (_, row) in self.rows.scan(ADDRESSES, &key(0), &key(u64::MAX), PAGE_MAX)? {
+            if self.decryptor.open::<ContactUpdateRecord>(&row)?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the contacts that currently have this address.
     pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
         let mut found: Vec<Profile> = Vec::new();

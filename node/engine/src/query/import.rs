@@ -3,14 +3,21 @@
 use std::collections::BTreeSet;
 
 use routing::archive::ObjectKind;
-use routing::ids::{AgentId, ConversationId, CustomerId, QueueId, Seq};
+use routing::command::Value;
+use routing::contacts::COMPANY_ID;
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, Seq};
 use routing::keys::RuleNumber;
 use routing::state::Tenant;
+use routing::verification::VerificationSource;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
+use super::customers::Profile;
 use super::replica::{Replica, internal};
-use crate::store::tables::{CLOSED, ENTRIES, entry_key};
+use crate::store::tables::{CLOSED, ENTRIES, STORED_FILES, child_key, entry_key};
+
+/// The attribute from which a repeated import can tell whether a conversation has changed at its source.
+pub(crate) const IMPORT_VERSION: &str = "staff.import_version";
 
 /// Returns the number of import batches that the tenant has applied.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -46,6 +53,9 @@ impl ResolveNames {
 /// Returns what is stored about each conversation that is to be imported for a customer.
 ///
 /// A conversation is found under any retention rule, because the rules may have changed since it was imported.
+///
+/// An empty customer ID stands for an erased contact. Its conversation is [`ImportTarget::New`] only if an interrupted
+/// import has left entries or files behind.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportCheck(pub Vec<(ConversationId, CustomerId)>);
 
@@ -59,8 +69,8 @@ pub enum ImportTarget {
         /// The names of the fields that the contact has.
         fields: BTreeSet<String>,
     },
-    /// The conversation exists under this ID.
-    Exists(ConversationId),
+    /// The conversation exists under this ID, and was imported with this version.
+    Exists(ConversationId, Option<String>),
     /// The conversation or its customer was erased.
     Erased,
 }
@@ -75,7 +85,7 @@ impl ImportCheck {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ImportTarget>, EngineError> {
         let local = self.0.iter().map(|(id, customer)| local_target(replica, *id, customer));
         let local = local.collect::<Result<Vec<_>, _>>()?;
-        replica.with_catalog(|catalog| {
+        let mut targets = replica.with_catalog(|catalog| {
             let mut targets = local.clone();
             for object in catalog.iter() {
                 let ObjectKind::Conversations { first, last, .. } = object.kind else {
@@ -95,20 +105,32 @@ impl ImportCheck {
                 }
             }
             Ok(targets)
-        })
+        })?;
+        for target in &mut targets {
+            if let ImportTarget::Exists(id, version) = target
+                && let Some(view) = replica.conversation(*id)?
+                && let Some(Value::Text(text)) = view.attributes.get(IMPORT_VERSION)
+            {
+                *version = Some(text.clone());
+            }
+        }
+        Ok(targets)
     }
 }
 
 fn stored(replica: &Replica<'_>, id: ConversationId) -> ImportTarget {
     match replica.keys().is_erased(id) {
         true => ImportTarget::Erased,
-        false => ImportTarget::Exists(id),
+        false => ImportTarget::Exists(id, None),
     }
 }
 
 /// Looks for a conversation in the row store.
 fn local_target(replica: &Replica<'_>, id: ConversationId, customer: &CustomerId) -> Result<ImportTarget, EngineError> {
     let ((from, until), contacts) = (any_rule(id), replica.contacts());
+    if replica.with_tenant(|tenant| tenant.last_seq(id))?.is_some() {
+        return Ok(stored(replica, id));
+    }
     // The customer's list of conversations also has those that were archived or erased.
     let listed = contacts.history(std::slice::from_ref(customer), Some(until), 1);
     if let Some(id) = listed.map_err(internal)?.pop().filter(|id| *id >= from) {
@@ -121,12 +143,113 @@ fn local_target(replica: &Replica<'_>, id: ConversationId, customer: &CustomerId
         return Ok(ImportTarget::Erased);
     }
     let [first, last] = [1, Seq::MAX].map(|seq| entry_key(replica.tenant, id, seq));
+    let entries = replica.scan(ENTRIES, &first, &last, usize::MAX)?.len();
+    if customer.0.is_empty() && entries == 0 {
+        let [first, last] = [0, u128::MAX].map(|file| child_key(replica.tenant, id, file));
+        if replica.scan(STORED_FILES, &first, &last, 1)?.is_empty() {
+            return Ok(ImportTarget::Erased);
+        }
+    }
     let profile = contacts.profile(customer).map_err(internal)?;
     Ok(ImportTarget::New {
-        entries: replica.scan(ENTRIES, &first, &last, usize::MAX)?.len(),
+        entries,
         fields: profile
             .into_iter()
             .flat_map(|profile| profile.fields.into_keys())
             .collect(),
+    })
+}
+
+/// Returns the stored records that each imported contact or company could be, given its ID and its addresses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ImportCandidates(pub Vec<(CustomerId, Vec<(Channel, String)>)>);
+
+/// The stored records that an imported contact or company could be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContactCandidates {
+    /// Whether the ID, or the contact that had the first address, was erased.
+    pub erased: bool,
+    /// The record with the ID.
+    pub by_id: Option<KnownContact>,
+    /// For each address, the record that has it as a verified address.
+    pub by_address: Vec<Option<KnownContact>>,
+    /// The company that has the domain of the first address.
+    pub domain_company: Option<CustomerId>,
+}
+
+/// What an import needs to know about an existing contact or company.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownContact {
+    /// The primary ID.
+    pub customer: CustomerId,
+    /// The name.
+    pub name: Option<String>,
+    /// The names of the fields that are set.
+    pub fields: BTreeSet<String>,
+    /// The company that conditions test.
+    pub company: Option<CustomerId>,
+}
+
+impl KnownContact {
+    /// Returns whether the contact's company does not depend on a new email address.
+    pub(crate) fn has_company(&self) -> bool {
+        self.company.is_some() || self.fields.contains(COMPANY_ID)
+    }
+}
+
+impl From<Profile> for KnownContact {
+    fn from(profile: Profile) -> Self {
+        Self {
+            name: profile.name().map(str::to_owned),
+            customer: profile.customer,
+            fields: profile.fields.into_keys().collect(),
+            company: profile
+                .company
+                .filter(|company| company.source != VerificationSource::Customer)
+                .map(|company| company.id),
+        }
+    }
+}
+
+impl ImportCandidates {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ContactCandidates>, EngineError> {
+        let found = self.0.iter().map(|(id, addresses)| candidates(replica, id, addresses));
+        found.collect::<Result<_, _>>().map_err(internal)
+    }
+}
+
+fn candidates(
+    replica: &Replica<'_>,
+    id: &CustomerId,
+    addresses: &[(Channel, String)],
+) -> std::io::Result<ContactCandidates> {
+    let contacts = replica.contacts();
+    let mut by_address = Vec::new();
+    for key in addresses {
+        let is_owner = |profile: &Profile| profile.addresses.get(key).is_some_and(|source| source.is_verified());
+        by_address.push(
+            contacts
+                .at(&key.0, &key.1)?
+                .into_iter()
+                .find(is_owner)
+                .map(KnownContact::from),
+        );
+    }
+    let first = addresses.first();
+    let generated = first.map(|(channel, address)| CustomerId::of_address(&channel.0, address));
+    let email = first.map(|(_, address)| address.as_str()).or(id.email_address());
+    let by_id = contacts.profile(id)?.map(KnownContact::from);
+    let mut erased = generated.iter().chain([id]).any(|id| replica.keys().was_erased(id));
+    // The record would have matched a contact with another ID, if that still existed.
+    if let (Some((channel, address)), Some(None), None) = (first, by_address.first(), &by_id)
+        && !id.is_company()
+    {
+        erased |= contacts.had_erased_owner(channel, address)?;
+    }
+    Ok(ContactCandidates {
+        erased,
+        by_id,
+        by_address,
+        domain_company: contacts.company_of(id, email)?,
     })
 }

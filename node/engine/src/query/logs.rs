@@ -171,7 +171,7 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
             let view = replica.conversation(*conversation)?;
             *customer = view.map_or_else(|| customer.clone(), |view| view.customer);
         }
-        FeedItem::Customer { customer } => {
+        FeedItem::Customer { customer } | FeedItem::CustomerImported { customer } => {
             if let Some(FeedData::Contact(number, index, place)) = data {
                 contact = Some(number);
                 if let Some(id) = replica.contacts().whose(number).map_err(internal)? {

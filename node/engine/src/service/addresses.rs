@@ -9,6 +9,7 @@ use protocol::access::Identity;
 use protocol::messaging::FilledTemplate;
 use routing::channels::ChannelAddress;
 use routing::ids::{Channel, CustomerId, TenantId};
+use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use text::phone::{self, Country};
@@ -25,6 +26,20 @@ pub fn normalize_email(address: String) -> String {
         true => address.trim().to_lowercase(),
         false => address,
     }
+}
+
+/// Returns whether text has the shape of a domain name.
+pub fn is_domain(text: &str) -> bool {
+    let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-');
+    text.len() <= ADDRESS_MAX_BYTES && text.contains('.') && text.split('.').all(is_label)
+}
+
+/// Returns whether text has the shape of one email address. Dots are not checked, because Japanese carriers have issued
+/// addresses that violate RFC 5322.
+pub fn is_email(text: &str) -> bool {
+    let is_foreign = |c: char| c.is_whitespace() || c.is_control() || "<>(),;:\"".contains(c);
+    let (local, domain) = text.split_once('@').unwrap_or_default();
+    text.len() <= ADDRESS_MAX_BYTES && !local.is_empty() && !local.contains(is_foreign) && is_domain(domain)
 }
 
 /// Converts phone numbers that belong to no channel account, such as imported ones.

@@ -3,17 +3,22 @@
 //! Each credential names its tenant, so a lookup never touches another tenant's data. A session token is a JWT that is
 //! signed with its session's own key. That key is not among the tenant's token keys, so no tenant can read or replace it.
 
+mod access_token;
+
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
+use protocol::access::Permissions;
 use routing::ids::{AgentId, Millis, SessionId, TenantId};
 use runtime::problem::Problem;
 use runtime::secrets::random_secret;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+pub use self::access_token::{ACCESS_TOKEN_PREFIX, issue_access_token};
 use super::auth::TOKEN_MAX_BYTES;
 use super::backend::Backend;
 use crate::metadata::accounts::{Accounts, ApiKey, Session, TokenHash};
@@ -43,6 +48,8 @@ pub struct VerifiedApiKey {
     pub key: Arc<ApiKey>,
     /// The time until which the presented secret is valid, in Unix milliseconds.
     pub valid_until_ms: Millis,
+    /// The most that the presented credential permits. Only an access token narrows the key's own scopes.
+    pub scopes: Permissions,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -104,9 +111,9 @@ pub fn is_session_token(bearer: &str) -> bool {
         && jsonwebtoken::decode_header(bearer).is_ok_and(|header| header.typ.as_deref() == Some(SESSION_TOKEN_TYPE))
 }
 
-/// Returns whether a bearer credential has the form of a tenant's API key. It does not verify it.
+/// Returns whether a bearer credential has the form of a tenant's API key or of its access token. It does not verify it.
 pub fn is_api_key(bearer: &str) -> bool {
-    tenant_of_api_key(bearer).is_some()
+    bearer.starts_with(ACCESS_TOKEN_PREFIX) || tenant_of_api_key(bearer).is_some()
 }
 
 fn tenant_of_api_key(secret: &str) -> Option<TenantId> {
@@ -198,7 +205,7 @@ pub async fn verify_session_token(
     now_ms: Millis,
 ) -> Result<VerifiedSession, Problem> {
     // The claims select the key, and are trusted only after that key has verified them.
-    let claims = unverified_claims(token).ok_or_else(invalid_token)?;
+    let claims: SessionClaims = unverified_claims(token).ok_or_else(invalid_token)?;
     let verified = live_session(backend, claims.tenant, claims.sid, now_ms).await?;
     let key = DecodingKey::from_secret(verified.signing_key(backend)?.as_bytes());
     let mut validation = Validation::new(Algorithm::HS256);
@@ -212,15 +219,19 @@ pub async fn verify_session_token(
     Ok(verified)
 }
 
-fn unverified_claims(token: &str) -> Option<SessionClaims> {
+fn unverified_claims<T: DeserializeOwned>(token: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }
 
-/// Verifies the secret of a tenant's API key.
+/// Verifies the secret of a tenant's API key, or an access token that was issued for one.
 ///
 /// # Errors
-/// Returns `api_key_invalid` (401) if the secret is not valid, and 503 if that cannot be determined.
+/// Returns `api_key_invalid` (401) for an invalid secret, `token_invalid` or `token_expired` (401) for an invalid
+/// token, and 503 if that cannot be determined.
 pub async fn verify_api_key(backend: &dyn Backend, secret: &str, now_ms: Millis) -> Result<VerifiedApiKey, Problem> {
+    if let Some(jwt) = secret.strip_prefix(ACCESS_TOKEN_PREFIX) {
+        return Box::pin(access_token::verify(backend, jwt, now_ms)).await;
+    }
     let tenant = tenant_of_api_key(secret).ok_or_else(invalid_api_key)?;
     let hash = TokenHash::of(secret);
     let found = find(backend, |accounts| {
@@ -229,6 +240,7 @@ pub async fn verify_api_key(backend: &dyn Backend, secret: &str, now_ms: Millis)
                 tenant,
                 valid_until_ms: key.valid_until(&hash)?,
                 key: Arc::clone(key),
+                scopes: Permissions::ALL,
             })
         })
     });

@@ -1,33 +1,38 @@
-//! Imports closed conversations with their original timestamps.
+//! Imports companies, contacts, and conversations with their original timestamps.
 //!
 //! The importer reads the number of batches that the tenant has applied, checks which conversations are stored, and
 //! proposes the others. The state rejects a batch if that number has changed, so that concurrent and repeated requests
 //! store each conversation once.
 
 mod batches;
-mod companies;
 mod convert;
+mod matching;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use policy::resources::RetentionRule;
+use policy::resources::{ChannelAccount, Resource, RetentionRule};
 use protocol::access::Identity;
 use protocol::import::{ImportConversation, ImportReport, ImportResult, ImportStatus, REQUEST_MAX_LINES};
 use protocol::limits::PAGE_MAX;
 use routing::command::{Command, Import, ImportedConversation, ImportedEntry};
-use routing::ids::{CustomerId, TenantId};
+use routing::contacts::ContactUpdate;
+use routing::ids::{ConversationId, CustomerId, TenantId};
+use routing::limits::CONTACT_UPDATES_MAX;
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::keyed_mutex::KeyedMutex;
 use runtime::problem::Problem;
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::batches::{Batch, Batches};
+use self::batches::{BATCH_BYTES, Batch, Batches};
 use self::convert::Converter;
+use self::matching::{Incoming, keep_new, match_all};
 use super::AppState;
-use crate::query::{self, ImportTarget};
+use crate::executor::list_resources;
+use crate::query::{self, FileState, ImportTarget};
 
 /// The number of conversations that one query checks.
 const CHECK_MAX: usize = 250;
@@ -47,52 +52,234 @@ const BUSY: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
 /// Lets one request per tenant and node propose commands at a time. Concurrent ones would reject each other's batches.
 static TURNS: KeyedMutex<TenantId> = KeyedMutex::new();
 
-/// Imports the conversations in `body`, which is newline-delimited JSON, and reports what became of each line.
+/// Imports the conversations in `body`, which is newline-delimited JSON, and reports what became of each line. A
+/// `dry_run` reports the same without storing anything.
 ///
 /// # Errors
 /// Returns `too_large` if there are too many lines, and `overloaded` if other imports keep this one from progressing.
 /// Also fails if the tenant is unknown, or the cluster or the archive is unavailable. Some lines may be stored by then.
-pub async fn import(state: &AppState, identity: &Identity, body: Bytes) -> Result<ImportReport, Problem> {
+pub async fn conversations(
+    state: &AppState,
+    identity: &Identity,
+    body: Bytes,
+    dry_run: bool,
+) -> Result<ImportReport, Problem> {
     let tenant = identity.tenant;
-    let (mut results, mut lines) = blocking(move || parse(&body)).await??;
-    companies::assign(state, tenant, &mut lines).await?;
-    let converter = converter(state, tenant, &lines).await?;
-    let converted = blocking(move || {
-        let convert = |(position, line)| {
-            let converted = converter.convert(line);
-            (position, converted.map(|whole| (converter.is_expired(&whole), whole)))
-        };
-        lines.into_iter().map(convert).collect::<Vec<(usize, _)>>()
-    });
-    let mut valid = Vec::new();
-    for (position, converted) in converted.await? {
-        match converted {
-            Ok((false, conversation)) => valid.push((position, conversation)),
-            Ok((true, _)) => results[position].status = ImportStatus::Expired,
+    let (mut results, parsed) = blocking(move || parse::<ImportConversation>(&body)).await??;
+    let (mut lines, mut contacts) = (Vec::new(), Vec::new());
+    for (position, mut line) in parsed {
+        results[position].external_id = Some(shortened(line.external_id.clone()));
+        match Incoming::contact(std::mem::take(&mut line.contact)) {
+            Ok(contact) => {
+                lines.push((position, line));
+                contacts.push(contact);
+            }
             Err(error) => results[position].error = Some(shortened(error)),
         }
+    }
+    let converter = converter(state, tenant, &lines).await?;
+    let _turn = timeout(PATIENCE, TURNS.lock(tenant)).await.map_err(|_| BUSY)?;
+    let contacts = match_all(state, tenant, contacts).await?;
+    let converted = blocking(move || {
+        let (mut valid, mut erased) = (Vec::new(), Vec::new());
+        for ((position, line), contact) in lines.into_iter().zip(contacts) {
+            let (result, status) = (&mut results[position], contact.status);
+            result.customer = Some(contact.customer.0.clone());
+            if status != ImportStatus::Exists {
+                result.warnings.clone_from(&contact.warnings);
+            }
+            match converter.convert(line, contact, &mut result.warnings) {
+                converted if status == ImportStatus::Erased => {
+                    result.status = status;
+                    erased.extend(converted.ok().map(|whole| whole.id));
+                }
+                Ok(whole) if converter.is_expired(&whole) => result.status = ImportStatus::Expired,
+                Ok(whole) => valid.push((position, whole)),
+                Err(error) => result.error = Some(shortened(error)),
+            }
+        }
+        (results, valid, erased)
+    });
+    let (results, valid, erased) = converted.await?;
+    if !dry_run {
+        erase_unfinished(state, identity, &erased).await?;
     }
     let mut importer = Importer {
         state,
         identity,
+        dry_run,
         report: ImportReport { messages: 0, results },
         pending: BTreeMap::new(),
     };
-    if !valid.is_empty() {
-        let _turn = timeout(PATIENCE, TURNS.lock(tenant)).await.map_err(|_| BUSY)?;
+    if !valid.is_empty() && !dry_run {
         let count = format!("{} conversations", valid.len());
         state.audit_change(identity, "import_conversations", count).await?;
-        let mut rest = valid.into_iter();
-        while !rest.as_slice().is_empty() {
-            wait_for_index(state, tenant).await;
-            importer.pending.extend(rest.by_ref().take(CHECK_MAX));
-            importer.store_pending().await?;
+    }
+    let mut rest = valid.into_iter();
+    while !rest.as_slice().is_empty() {
+        wait_for_index(state, tenant).await;
+        importer.pending.extend(rest.by_ref().take(CHECK_MAX));
+        importer.store_pending().await?;
+    }
+    Ok(counted(importer.report, dry_run))
+}
+
+/// Erases what an interrupted import stored of conversations whose contact was erased since. That erasure could not
+/// find it, because a conversation has no contact until it is complete.
+async fn erase_unfinished(state: &AppState, identity: &Identity, ids: &[ConversationId]) -> Result<(), Problem> {
+    for ids in ids.chunks(CHECK_MAX) {
+        let asked = ids.iter().map(|id| (*id, CustomerId(String::new()))).collect();
+        let targets = state.query(identity.tenant, query::ImportCheck(asked)).await?;
+        let conversations: Vec<ConversationId> = ids
+            .iter()
+            .zip(targets)
+            .filter_map(|(id, target)| matches!(target, ImportTarget::New { .. }).then_some(*id))
+            .collect();
+        if !conversations.is_empty() {
+            let erase = Command::Erase {
+                conversations,
+                customers: Vec::new(),
+                by: identity.principal(),
+            };
+            state.backend.command(identity.tenant, None, erase).await?;
         }
     }
-    for result in &importer.report.results {
-        runtime::metrics::import_line(result.status.as_str());
+    Ok(())
+}
+
+/// Imports contacts in the manner of [`conversations`].
+///
+/// # Errors
+/// As for [`conversations`].
+pub async fn contacts(
+    state: &AppState,
+    identity: &Identity,
+    body: Bytes,
+    dry_run: bool,
+) -> Result<ImportReport, Problem> {
+    records(state, identity, body, dry_run, Incoming::contact).await
+}
+
+/// Imports companies in the manner of [`conversations`].
+///
+/// # Errors
+/// As for [`conversations`].
+pub async fn companies(
+    state: &AppState,
+    identity: &Identity,
+    body: Bytes,
+    dry_run: bool,
+) -> Result<ImportReport, Problem> {
+    records(state, identity, body, dry_run, Incoming::company).await
+}
+
+async fn records<T: DeserializeOwned + Send + 'static>(
+    state: &AppState,
+    identity: &Identity,
+    body: Bytes,
+    dry_run: bool,
+    validate: fn(T) -> Result<Incoming, String>,
+) -> Result<ImportReport, Problem> {
+    let (mut results, lines) = blocking(move || parse::<T>(&body)).await??;
+    let (mut positions, mut valid) = (Vec::new(), Vec::new());
+    for (position, line) in lines {
+        match validate(line) {
+            Ok(record) => {
+                positions.push(position);
+                valid.push(record);
+            }
+            Err(error) => results[position].error = Some(shortened(error)),
+        }
     }
-    Ok(importer.report)
+    let _turn = timeout(PATIENCE, TURNS.lock(identity.tenant)).await.map_err(|_| BUSY)?;
+    let (mut changes, mut fields) = (Vec::new(), BTreeMap::new());
+    for (position, mut matched) in positions
+        .into_iter()
+        .zip(match_all(state, identity.tenant, valid).await?)
+    {
+        let is_repeated = fields.contains_key(&matched.customer);
+        keep_new(
+            &mut matched.updates,
+            fields.entry(matched.customer.clone()).or_default(),
+        );
+        match matched.status {
+            ImportStatus::Erased => matched.updates.clear(),
+            _ if is_repeated && matched.updates.is_empty() => matched.status = ImportStatus::Exists,
+            ImportStatus::Imported if matched.updates.is_empty() => {
+                matched.updates.push(ContactUpdate::Fields(BTreeMap::new()))
+            }
+            _ => {}
+        }
+        let result = &mut results[position];
+        (result.status, result.warnings) = (matched.status, matched.warnings);
+        result.customer = Some(matched.customer.0.clone());
+        if !matched.updates.is_empty() {
+            changes.push((matched.customer, matched.updates));
+        }
+    }
+    if !changes.is_empty() && !dry_run {
+        state
+            .audit_change(identity, "import_contacts", format!("{} records", changes.len()))
+            .await?;
+        wait_for_index(state, identity.tenant).await;
+        store_records(state, identity, changes).await?;
+    }
+    Ok(counted(ImportReport { messages: 0, results }, dry_run))
+}
+
+/// Stores the updates of contacts or companies. Those of one record share a command.
+async fn store_records(
+    state: &AppState,
+    identity: &Identity,
+    changes: Vec<(CustomerId, Vec<ContactUpdate>)>,
+) -> Result<(), Problem> {
+    let mut changes = changes.into_iter();
+    while !changes.as_slice().is_empty() {
+        let (mut contacts, mut bytes) = (Vec::new(), 0);
+        // Half of each limit is left for the last record.
+        while bytes < BATCH_BYTES / 2
+            && contacts.len() < CONTACT_UPDATES_MAX / 2
+            && let Some((customer, updates)) = changes.next()
+        {
+            bytes += cluster::codec::encode(&updates).len() + updates.len() * customer.0.len();
+            contacts.extend(updates.into_iter().map(|update| (customer.clone(), update)));
+        }
+        let batch = Import {
+            expected: state.query(identity.tenant, query::ImportCount).await?,
+            by: identity.principal(),
+            conversations: Vec::new(),
+            contacts,
+        };
+        match submit(state, identity.tenant, batch).await {
+            Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Err(BUSY.into()),
+            result => result?,
+        }
+    }
+    Ok(())
+}
+
+/// Proposes a batch, and then pauses for half the time that it took. An import therefore has one command in the log at
+/// a time, and slows down as soon as the shard does.
+async fn submit(state: &AppState, tenant: TenantId, batch: Import) -> Result<(), EngineError> {
+    while let Err(EngineError::RequestQuotaExceeded { retry_after_ms }) = state.check_request_quota(tenant) {
+        sleep(Duration::from_millis(retry_after_ms).max(RETRY_DELAY)).await;
+    }
+    let started = Instant::now();
+    state
+        .backend
+        .command(tenant, None, Command::Import(Box::new(batch)))
+        .await?;
+    sleep((started.elapsed() / 2).min(PAUSE_MAX)).await;
+    Ok(())
+}
+
+fn counted(report: ImportReport, dry_run: bool) -> ImportReport {
+    if !dry_run {
+        for result in &report.results {
+            runtime::metrics::import_line(result.status.as_str());
+        }
+    }
+    report
 }
 
 /// Lets the search index catch up if it is behind, because importing is faster than indexing.
@@ -121,10 +308,10 @@ fn shortened(mut error: String) -> String {
 }
 
 /// The lines that could be parsed, each with its position among the results.
-type Lines = Vec<(usize, ImportConversation)>;
+type Lines<T> = Vec<(usize, T)>;
 
 /// Parses a request. Every result starts as [`ImportStatus::Failed`].
-fn parse(body: &[u8]) -> Result<(Vec<ImportResult>, Lines), Problem> {
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<(Vec<ImportResult>, Lines<T>), Problem> {
     // Windows tools often start a UTF-8 file with a byte order mark.
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let (mut results, mut lines) = (Vec::new(), Vec::new());
@@ -136,35 +323,31 @@ fn parse(body: &[u8]) -> Result<(Vec<ImportResult>, Lines), Problem> {
             let detail = format!("an import request can have at most {REQUEST_MAX_LINES} lines");
             return Err(Problem::unprocessable("too_large", detail));
         }
-        let (mut external_id, mut error) = (None, None);
-        match serde_json::from_slice::<ImportConversation>(text) {
-            Ok(parsed) => {
-                external_id = Some(shortened(parsed.external_id.clone()));
-                lines.push((results.len(), parsed));
-            }
-            Err(why) => error = Some(shortened(why.to_string())),
+        let mut result = ImportResult::new(line, ImportStatus::Failed);
+        match serde_json::from_slice(text) {
+            Ok(parsed) => lines.push((results.len(), parsed)),
+            Err(why) => result.error = Some(shortened(why.to_string())),
         }
-        results.push(ImportResult {
-            line,
-            status: ImportStatus::Failed,
-            external_id,
-            conversation: None,
-            error,
-        });
+        results.push(result);
     }
     Ok((results, lines))
 }
 
-async fn converter(state: &AppState, tenant: TenantId, lines: &Lines) -> Result<Converter, Problem> {
+async fn converter(
+    state: &AppState,
+    tenant: TenantId,
+    lines: &Lines<ImportConversation>,
+) -> Result<Converter, Problem> {
     let mut retention = Vec::new();
     for resource in state.query(tenant, query::Rules).await?.retention {
         if let Some(Ok(rule)) = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>) {
             retention.push((rule.number(&resource.resource.name), rule));
         }
     }
-    let mut wanted = BTreeSet::new();
+    let (mut wanted, mut file_ids) = (BTreeSet::new(), BTreeSet::new());
     for (_, line) in lines {
         wanted.extend(convert::names(line));
+        file_ids.extend(line.messages.iter().flat_map(|message| message.files.iter().copied()));
     }
     let wanted: Vec<String> = wanted.into_iter().cloned().collect();
     let mut names = BTreeMap::new();
@@ -172,17 +355,31 @@ async fn converter(state: &AppState, tenant: TenantId, lines: &Lines) -> Result<
         let resolved = state.query(tenant, query::ResolveNames(page.to_vec())).await?;
         names.extend(page.iter().cloned().zip(resolved));
     }
+    let mut files = BTreeMap::new();
+    for file in file_ids {
+        if let Some(FileState::Whole(head)) = state.query(tenant, query::File(file)).await? {
+            files.insert(file, head);
+        }
+    }
+    let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND)
+        .await?
+        .into_iter();
+    let accounts =
+        accounts.filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)));
     Ok(Converter {
         tenant,
         now_ms: runtime::clock::now_ms(),
         names,
         retention,
+        accounts: accounts.collect(),
+        files,
     })
 }
 
 struct Importer<'a> {
     state: &'a AppState,
     identity: &'a Identity,
+    dry_run: bool,
     report: ImportReport,
     /// The conversations that have no result yet, by their position among the results.
     pending: BTreeMap<usize, ImportedConversation>,
@@ -239,8 +436,17 @@ impl Importer<'_> {
         for (position, target) in positions.into_iter().zip(targets) {
             let whole = &self.pending[&position];
             match target {
-                ImportTarget::Exists(id) => self.settle(position, ImportStatus::Exists).conversation = Some(id),
+                ImportTarget::Exists(id, version) => {
+                    let until_ms = version.and_then(|version| convert::changed_since(whole, &version));
+                    let result = self.settle(
+                        position,
+                        until_ms.map_or(ImportStatus::Exists, |_| ImportStatus::Changed),
+                    );
+                    (result.conversation, result.imported_until_ms) = (Some(id), until_ms);
+                }
                 ImportTarget::Erased => _ = self.settle(position, ImportStatus::Erased),
+                // The line may still lack its files, so it cannot be compared with stored parts.
+                ImportTarget::New { .. } if self.dry_run => _ = self.complete(position),
                 ImportTarget::New { entries, .. } if entries > whole.entries.len() => {
                     let why = "an interrupted import stored a longer version of this conversation";
                     self.fail(position, why.to_owned());
@@ -257,36 +463,35 @@ impl Importer<'_> {
         Ok(batches.all)
     }
 
-    /// Proposes a batch, and then pauses for half the time that it took. An import therefore has one command in the log
-    /// at a time, and slows down as soon as the shard does.
     async fn propose(&mut self, expected: u64, batch: Batch) -> Result<(), EngineError> {
-        let tenant = self.identity.tenant;
-        while let Err(EngineError::RequestQuotaExceeded { retry_after_ms }) = self.state.check_request_quota(tenant) {
-            sleep(Duration::from_millis(retry_after_ms).max(RETRY_DELAY)).await;
-        }
         let (mut completed, mut conversations) = (Vec::new(), Vec::new());
         for (position, part) in batch.parts {
             completed.extend(part.summary.is_some().then_some(position));
             conversations.push(part);
         }
-        let command = Command::Import(Box::new(Import {
+        let batch = Import {
             expected,
             by: self.identity.principal(),
             conversations,
-        }));
-        let started = Instant::now();
-        self.state.backend.command(tenant, None, command).await?;
+            contacts: Vec::new(),
+        };
+        submit(self.state, self.identity.tenant, batch).await?;
         for position in completed {
-            let whole = &self.pending[&position];
-            let entries = whole.entries.iter();
-            let messages = entries.filter(|(_, entry)| !matches!(entry, ImportedEntry::Joined(_)));
-            let (id, messages) = (whole.id, messages.count() as u64);
-            self.report.messages += messages;
-            runtime::metrics::messages_imported(messages);
-            self.settle(position, ImportStatus::Imported).conversation = Some(id);
+            runtime::metrics::messages_imported(self.complete(position));
         }
-        sleep((started.elapsed() / 2).min(PAUSE_MAX)).await;
         Ok(())
+    }
+
+    /// Settles a conversation as imported, and returns the number of its messages and notes.
+    fn complete(&mut self, position: usize) -> u64 {
+        let whole = &self.pending[&position];
+        let entries = whole.entries.iter();
+        let messages =
+            entries.filter(|(_, entry)| matches!(entry, ImportedEntry::Message { .. } | ImportedEntry::Note { .. }));
+        let (id, messages) = (whole.id, messages.count() as u64);
+        self.report.messages += messages;
+        self.settle(position, ImportStatus::Imported).conversation = Some(id);
+        messages
     }
 
     fn settle(&mut self, position: usize, status: ImportStatus) -> &mut ImportResult {

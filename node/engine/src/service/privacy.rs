@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
 use routing::holds::HoldTarget;
@@ -12,6 +13,8 @@ use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::limits::MERGED_MAX;
 use runtime::problem::Problem;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use super::{AppState, addresses};
 use crate::query;
@@ -129,6 +132,45 @@ pub trait ContactRecords: Send + Sync {
     /// # Errors
     /// Fails if the cluster is unavailable. The call can be repeated.
     async fn erase(&self, state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem>;
+
+    /// Returns the records about a contact that `caller` may see.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable.
+    async fn export(
+        &self,
+        state: &AppState,
+        caller: &Identity,
+        contact: &Profile,
+    ) -> Result<Vec<ExportedRecord>, Problem>;
+}
+
+/// A record in the export of a contact that belongs to no conversation.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ExportedRecord {
+    /// The kind of record, such as `call_campaign` or `do_not_call`.
+    pub kind: String,
+    /// The record. For `call_campaign`, it has the name in `campaign` and a `CallListContact` in `contact`. For
+    /// `do_not_call`, it has `number`, `reason` and `added_at_ms`.
+    pub data: serde_json::Value,
+}
+
+/// Returns a contact's [`ContactRecords`] in all features.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn export_contact_records(
+    state: &AppState,
+    caller: &Identity,
+    contact: &Profile,
+) -> Result<Vec<ExportedRecord>, Problem> {
+    let mut exported = Vec::new();
+    if let Some(features) = state.extensions.get::<Vec<Arc<dyn ContactRecords>>>() {
+        for records in features {
+            exported.extend(records.export(state, caller, contact).await?);
+        }
+    }
+    Ok(exported)
 }
 
 /// Erases a contact's [`ContactRecords`] in all features.

@@ -1,14 +1,16 @@
 //! Shared helpers for loading a tenant's secrets, routing configuration and transcripts.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use policy::lint::{Agents, Finding, lint_channels};
-use policy::resources::{ChannelAccount, Resource, Secret};
+use policy::resources::{ChannelAccount, OAuthClient, Resource, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{ConversationView, Entry, EntryKind};
 use routing::ids::{ConversationId, CustomerId, Seq, TenantId};
 use routing::settings::{AgentSettings, Policy};
+use runtime::http_client::TokenSource;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
@@ -61,6 +63,22 @@ pub async fn load_secrets(
         }
     }
     Ok(secrets)
+}
+
+/// Returns the source of access tokens for a resource's `oauth` setting, or `None` if it has none.
+///
+/// # Errors
+/// Returns `unknown_resource` (404) if the client secret does not exist. Also fails if the query fails.
+pub async fn load_oauth(
+    state: &AppState,
+    tenant: TenantId,
+    client: Option<&OAuthClient>,
+) -> Result<Option<Arc<TokenSource>>, Problem> {
+    let Some(client) = client else { return Ok(None) };
+    let secret = state.resource(tenant, &client.client_secret).await?;
+    let secret =
+        secret.ok_or_else(|| Problem::not_found("unknown_resource", "the OAuth client secret was not found"))?;
+    Ok(Some(Arc::new(TokenSource::new(&state.egress, tenant, client, secret))))
 }
 
 /// Returns the tenant's active routing policy and the settings of all its agents.
@@ -130,7 +148,7 @@ pub async fn visible_entries(
     }
 }
 
-/// Returns a conversation's whole transcript except messages, notes and whispers.
+/// Returns a conversation's whole transcript without notes, whispers and the text of messages.
 ///
 /// # Errors
 /// Returns an error if a query fails.
@@ -149,14 +167,14 @@ pub async fn lifecycle_entries(
         let page = state.query(tenant, question).await?;
         let last = page.last().map(|entry| entry.seq);
         let whole = !is_full(&page, ENTRIES_PAGE_MAX);
-        let said = |entry: &Entry| {
-            let kind = &entry.kind;
-            matches!(
-                kind,
-                EntryKind::Message { .. } | EntryKind::Note { .. } | EntryKind::Whisper { .. }
-            )
-        };
-        all.extend(page.into_iter().filter(|entry| !said(entry)));
+        for mut entry in page {
+            match &mut entry.kind {
+                EntryKind::Note { .. } | EntryKind::Whisper { .. } => continue,
+                EntryKind::Message { body, .. } => body.text = String::new(),
+                _ => {}
+            }
+            all.push(entry);
+        }
         match last {
             Some(last) if !whole => after = last,
             _ => return Ok(all),

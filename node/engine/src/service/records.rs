@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable};
-use routing::command::Command;
+use routing::command::{Command, IdempotencyKey};
 use routing::files::parts;
 use routing::ids::TenantId;
 use routing::limits::FILE_PART_MAX_BYTES;
@@ -104,11 +104,24 @@ impl RecordStore {
     ///
     /// # Errors
     /// Fails if the cluster is unavailable.
-    pub async fn keys<T>(&self, collection: Collection<T>, mut range: KeyRange) -> Result<Vec<(String, u64)>, Problem> {
+    pub async fn keys<T>(&self, collection: Collection<T>, range: KeyRange) -> Result<Vec<(String, u64)>, Problem> {
+        let heads = self.all_heads(collection, range).await?;
+        Ok(heads.into_iter().map(|(key, head)| (key, head.version)).collect())
+    }
+
+    /// Returns the keys in `range` with their versions and stored sizes, without reading the values.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable.
+    pub async fn all_heads<T>(
+        &self,
+        collection: Collection<T>,
+        mut range: KeyRange,
+    ) -> Result<Vec<(String, RecordHead)>, Problem> {
         let mut keys = Vec::new();
         loop {
             let (_, heads) = self.heads(collection.name(), range.clone(), PAGE_RECORDS).await?;
-            keys.extend(heads.iter().map(|(key, head)| (key.clone(), head.version)));
+            keys.extend_from_slice(&heads);
             match heads.get(PAGE_RECORDS - 1) {
                 Some((last, _)) => range = range.after(last),
                 None => return Ok(keys),
@@ -199,11 +212,21 @@ impl RecordStore {
     /// Returns `stale_version` (409) if a condition does not hold, and `too_large` (422) if a limit is exceeded. Also
     /// fails if the cluster is unavailable or the outcome is unknown.
     pub async fn commit(&self, batch: Batch) -> Result<u64, Problem> {
+        self.commit_once(batch, None).await
+    }
+
+    /// Like [`Self::commit`], but changes nothing if a command was already applied under `key`.
+    ///
+    /// # Errors
+    /// See [`Self::commit`]. Returns `key_reused` (409) if the key belongs to a different request.
+    pub async fn commit_once(&self, batch: Batch, mut key: Option<IdempotencyKey>) -> Result<u64, Problem> {
         let mut version = None;
+        let mut writes = blocking(move || batch.into_writes()).await?.into_iter();
         // One command at a time, so that a routing decision never waits behind more than one part.
-        for write in blocking(move || batch.into_writes()).await? {
+        while let Some(write) = writes.next() {
+            let key = key.take_if(|_| writes.as_slice().is_empty());
             let command = Command::WriteRecords(Box::new(write));
-            version = self.executor.command(self.tenant, None, command).await?.seq;
+            version = self.executor.command(self.tenant, key, command).await?.seq;
         }
         version.ok_or_else(Problem::internal)
     }

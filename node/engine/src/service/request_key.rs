@@ -3,7 +3,9 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The idempotency key of a request, from the header `Idempotency-Key: <instance>-<number>`.
+use routing::command::IdempotencyKey;
+
+/// The idempotency key of a request, derived from its `Idempotency-Key` header by [`Self::opaque`].
 ///
 /// If the header is absent, the node generates a key, so that the engine can still retry safely after a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,9 +32,13 @@ impl RequestKey {
         xxhash_rust::xxh3::xxh3_128(&cluster::codec::encode(&(self.instance, self.number, seed)))
     }
 
-    /// Returns the key of one command of a request that has many. The commands fill idempotency windows of their own,
-    /// so they can run in any order and a retry finds all of their results.
+    /// Returns the key of one command of a request that has many. The commands can run in any order, and a retry
+    /// finds all of their results.
     pub fn part(self, index: usize) -> Self {
+        if IdempotencyKey::is_opaque_number(self.number) {
+            let instance = Self { number: 0, ..self }.digest(index as u128) as u64;
+            return Self { instance, ..self };
+        }
         let window = routing::limits::IDEMPOTENCY_WINDOW;
         Self {
             instance: self.digest((index / window) as u128) as u64,
@@ -40,19 +46,12 @@ impl RequestKey {
         }
     }
 
-    /// Parses `<instance>-<number>`. Returns `None` unless both parts are unsigned 64-bit decimal integers.
-    pub fn parse(text: &str) -> Option<Self> {
-        let (instance, number) = text.split_once('-')?;
-        let digits = |text: &str| {
-            text.bytes()
-                .all(|b| b.is_ascii_digit())
-                .then(|| text.parse().ok())
-                .flatten()
-        };
-        Some(Self {
-            instance: digits(instance)?,
-            number: digits(number)?,
-        })
+    /// Returns the key for a hash of the client's key and a fingerprint of its request.
+    pub fn opaque(hash: u64, fingerprint: u32) -> Self {
+        Self {
+            instance: hash,
+            number: IdempotencyKey::opaque_number(fingerprint),
+        }
     }
 
     /// Generates a unique idempotency key for a request that has none.

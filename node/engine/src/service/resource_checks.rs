@@ -1,6 +1,9 @@
 //! Checks of resource changes that need more than the resource itself: the caller's access, the node's settings, the
 //! values of secrets, or other tenants' resources.
 
+mod event_types;
+mod secret_hosts;
+
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
@@ -21,7 +24,7 @@ use super::scope::require_all_queues;
 use crate::executor::list_resources;
 
 /// The settings that hold a destination, as a resource kind and a JSON pointer.
-const DESTINATIONS: [(&str, &str); 16] = [
+const DESTINATIONS: [(&str, &str); 20] = [
     (Webhook::KIND, "/url"),
     (Bot::KIND, "/url"),
     (AiTool::KIND, "/http/url"),
@@ -38,12 +41,16 @@ const DESTINATIONS: [(&str, &str); 16] = [
     (ChannelAccount::KIND, "/push/apns/sandbox_url"),
     (Integration::KIND, "/lookup/url"),
     (Integration::KIND, "/notes/url"),
+    (Integration::KIND, "/oauth/token_url"),
+    (Webhook::KIND, "/oauth/token_url"),
+    (McpServer::KIND, "/oauth/token_url"),
+    (AiTool::KIND, "/http/oauth/token_url"),
 ];
 
 /// Checks `changes` before they are proposed, while their secrets are still in plaintext.
 ///
 /// # Errors
-/// Returns `forbidden` (403), `already_exists` (409), `invalid_value`, `destination_not_allowed`, `weak_secret`,
+/// Returns `forbidden` (403), `already_exists` (409), `invalid_value`, `destination_not_allowed`, `weak_secret`, `secret_host_mismatch`,
 /// `template_required` or `templates_unsupported` (422). Field errors have pointers into a batch, such as `/changes/0/resource/url`.
 pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
     check_access(by, changes)?;
@@ -52,6 +59,8 @@ pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) 
     check_bots(state, by.tenant, changes).await?;
     check_calendars(state, by.tenant, changes).await?;
     check_destinations(state, changes)?;
+    event_types::check(changes)?;
+    secret_hosts::check(state, by.tenant, changes).await?;
     check_templates(state, by.tenant, changes).await?;
     check_inbound_secrets(state, by.tenant, changes).await?;
     check_mailboxes(state, by, changes).await

@@ -486,7 +486,8 @@ impl RowWriter<'_> {
             match event {
                 Event::Started {
                     customer, conversation, ..
-                } => {
+                }
+                | Event::ImportedOpen { customer, conversation } => {
                     let number = number(customer);
                     let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
@@ -679,7 +680,7 @@ impl RowWriter<'_> {
                 customer.0.clear();
                 None
             }
-            (FeedItem::Customer { customer }, _) => {
+            (FeedItem::Customer { customer } | FeedItem::CustomerImported { customer }, _) => {
                 let number = self.state.tenant(tenant).map(|of| of.keys().customer(customer));
                 customer.0.clear();
                 return number.map(|number| FeedData::Contact(number, self.position(tenant, index), place));

@@ -352,3 +352,25 @@ async fn tls_listener_serves_https_and_rejects_plain_http() {
         "a silent client should be disconnected"
     );
 }
+
+#[tokio::test]
+async fn a_response_before_the_body_keeps_the_connection_or_announces_its_end() {
+    let (address, _stop) = open(limits()).await;
+    // The route refuses POST without reading the body.
+    let head = |headers: &str| format!("POST /small HTTP/1.1\r\nhost: here\r\n{headers}\r\n\r\n");
+    for headers in [
+        "content-length: 2",
+        "content-length: 1000000",
+        "content-length: 2\r\nexpect: 100-continue",
+    ] {
+        let mut tcp = connect(address).await;
+        tcp.write_all(head(headers).as_bytes()).await.unwrap();
+        let (response, _) = rest(&mut tcp).await;
+        assert!(response.starts_with("HTTP/1.1 405"), "{response}");
+        assert!(response.contains("connection: close"), "{response}");
+    }
+    let mut tcp = connect(address).await;
+    let request = head("transfer-encoding: chunked") + "1\r\n{\r\n1\r\n}\r\n0\r\n\r\n";
+    tcp.write_all(request.as_bytes()).await.unwrap();
+    ask(&mut tcp).await.expect("the connection is reused");
+}

@@ -125,6 +125,7 @@ struct InvitationRequest {
     /// The name of the person's role. A new agent defaults to `agent`.
     role: Option<String>,
     /// The names of the person's teams.
+    #[schema(value_type = Option<Vec<String>>)]
     teams: Option<BTreeSet<String>>,
     /// Queues to add the person to. They receive conversations only from their queues.
     #[serde(default)]

@@ -69,6 +69,7 @@ pub struct ShiftPreferences {
     #[schema(value_type = Vec<u32>)]
     pub days_off: Vec<u8>,
     /// The preferred start of a shift, in minutes after midnight.
+    #[schema(maximum = 1439)]
     pub start_minute: Option<u32>,
 }
 

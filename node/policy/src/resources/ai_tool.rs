@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::{Integration, McpServer, RequestEncoding, Resource, Secret, id_of};
+use super::{Integration, McpServer, OAuthClient, RequestEncoding, Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
 /// A lookup or an action that AI agents can use. Set exactly one of `integration`, `http` and `mcp`.
@@ -123,6 +123,9 @@ pub struct AiToolHttp {
     /// A map from aliases to the names of `secret` resources.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
+    /// The OAuth client whose access token is sent in the `Authorization` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth: Option<OAuthClient>,
     /// An expression that selects what the model may read from the response, `answer`. The default is all of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 4096)]
@@ -159,6 +162,10 @@ pub struct AiToolMcp {
 }
 
 impl AiTool {
+    fn oauth(&self) -> Option<&OAuthClient> {
+        self.http.as_ref()?.oauth.as_ref()
+    }
+
     /// Returns the parameters that the model fills in.
     pub fn model_parameters(&self) -> impl Iterator<Item = &AiToolParameter> {
         self.parameters.iter().filter(|one| one.from_contact.is_none())
@@ -194,6 +201,7 @@ impl Resource for AiTool {
             .chain(self.integration.as_deref().map(id_of::<Integration>))
             .chain(self.mcp.as_ref().map(|mcp| id_of::<McpServer>(&mcp.server)))
             .map(Needed::Resource)
+            .chain(self.oauth().map(OAuthClient::needed))
             .collect()
     }
 
@@ -232,6 +240,9 @@ impl Resource for AiTool {
     }
 
     fn nested_error(&self) -> Option<(String, String)> {
+        if let Some(error) = self.oauth().and_then(|oauth| oauth.error_at("http/oauth")) {
+            return Some(error);
+        }
         let all = &self.parameters;
         let index = (1..all.len()).find(|&index| all[..index].iter().any(|other| other.name == all[index].name))?;
         Some((

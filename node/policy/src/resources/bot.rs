@@ -104,7 +104,7 @@ impl Resource for Bot {
         }
         match (&self.flow, &self.ai_agent, &self.url, &self.secret) {
             (Some(_), None, None, None) | (None, Some(_), None, None) => None,
-            (None, None, Some(url), Some(_)) => super::webhook::url_error(url).map(|message| ("url", message)),
+            (None, None, Some(url), Some(_)) => super::url::url_error(url).map(|message| ("url", message)),
             (None, None, Some(_), None) => Some(("secret", "a bot with a `url` must have a `secret`".to_owned())),
             _ => Some((
                 "flow",

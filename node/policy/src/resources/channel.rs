@@ -268,10 +268,9 @@ pub struct OutboundMapping {
     /// Whether the channel carries SMS. If true, kaiwa splits long messages into SMS segments.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sms: bool,
-    /// The provider's limits on quick replies, as `[maximum count, maximum characters in each]`. Quick replies that
-    /// exceed either limit are sent as plain text.
+    /// The provider's limits on quick replies. Quick replies that exceed either limit are sent as plain text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub choices_max: Option<(u8, u8)>,
+    pub choices_max: Option<ChoiceLimits>,
     /// The maximum number of characters per message. Longer messages are sent in several parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 20, maximum = 8000)]
@@ -281,6 +280,18 @@ pub struct OutboundMapping {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 10000)]
     pub per_second_max: Option<u16>,
+}
+
+/// A provider's limits on the quick replies of one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChoiceLimits {
+    /// The maximum number of quick replies.
+    #[schema(maximum = 255)]
+    pub count: u8,
+    /// The maximum number of characters in each quick reply.
+    #[schema(maximum = 255)]
+    pub length: u8,
 }
 
 /// The HTTP method and body encoding of an outbound request.

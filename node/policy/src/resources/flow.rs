@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 pub use self::validation::FlowProblem;
 pub use self::voice::{FlowCallback, FlowCheckQueue, FlowInput, FlowSendMessage, FlowVoicemail, Ivr};
 use super::redaction_rule::compiled;
-use super::{ChannelAccount, RequestEncoding, Resource, Secret, id_of};
+use super::{ChannelAccount, OAuthClient, RequestEncoding, Resource, Secret, id_of};
 
 /// The scripted dialog of a bot or an IVR, as a sequence of steps.
 ///
@@ -238,6 +238,9 @@ pub struct FlowHttpRequest {
     /// The encoding of the request body.
     #[serde(default)]
     pub encoding: RequestEncoding,
+    /// The OAuth client whose access token is sent in the `Authorization` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth: Option<OAuthClient>,
     /// The conversation attributes to set from the response, as a map from attribute name to expression. They are
     /// visible only to staff. The expressions can use `answer` (the response) but not `secrets`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -306,6 +309,12 @@ impl Flow {
     }
 }
 
+impl FlowStep {
+    fn oauth(&self) -> Option<&OAuthClient> {
+        self.http_request.as_ref()?.oauth.as_ref()
+    }
+}
+
 impl Resource for Flow {
     const KIND: &'static str = "flow";
 
@@ -316,12 +325,20 @@ impl Resource for Flow {
         let secrets = self
             .secrets
             .values()
-            .map(|name| Needed::Resource(id_of::<Secret>(name)));
+            .map(|name| Needed::Resource(id_of::<Secret>(name)))
+            .chain(self.steps.iter().filter_map(FlowStep::oauth).map(OAuthClient::needed));
         let all: BTreeSet<Needed> = queues.map(Needed::Queue).chain(secrets).chain(accounts).collect();
         all.into_iter().collect()
     }
 
     fn nested_error(&self) -> Option<(String, String)> {
+        for (index, step) in self.steps.iter().enumerate() {
+            if let Some(oauth) = step.oauth()
+                && let Some(error) = oauth.error_at(&format!("steps/{index}/http_request/oauth"))
+            {
+                return Some(error);
+            }
+        }
         let FlowProblem {
             step, field, detail, ..
         } = self.problems().into_iter().next()?;

@@ -4,7 +4,7 @@ use routing::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{RequestEncoding, Resource, Secret, id_of};
+use super::{OAuthClient, RequestEncoding, Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
 /// An integration with an external system, such as a shop or a CRM. Agents see that system's records about the customer
@@ -16,6 +16,9 @@ pub struct Integration {
     /// `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
+    /// The OAuth client whose access token is sent in the `Authorization` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth: Option<OAuthClient>,
     /// The request that fetches the customer's records when an agent opens a conversation.
     pub lookup: IntegrationLookup,
     /// The request that writes an agent's note to the external system.
@@ -97,7 +100,12 @@ impl Resource for Integration {
         let secrets = self.secrets.values();
         secrets
             .map(|secret| Needed::Resource(id_of::<Secret>(secret)))
+            .chain(self.oauth.as_ref().map(OAuthClient::needed))
             .collect()
+    }
+
+    fn nested_error(&self) -> Option<(String, String)> {
+        self.oauth.as_ref()?.error_at("oauth")
     }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {

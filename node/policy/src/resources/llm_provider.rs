@@ -49,6 +49,6 @@ impl Resource for LlmProvider {
     }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
-        super::webhook::url_error(&self.url).map(|right| ("url", right))
+        super::url::url_error(&self.url).map(|right| ("url", right))
     }
 }

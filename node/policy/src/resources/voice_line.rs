@@ -185,7 +185,7 @@ impl Resource for VoiceLine {
         if self.speak_with.is_none() && self.voicemail.as_ref().is_some_and(|it| it.greeting.is_some()) {
             return Some(("voicemail/greeting", "a text greeting requires `speak_with`".to_owned()));
         }
-        super::webhook::url_error(&self.bridge_url).map(|right| ("bridge_url", right))
+        super::url::url_error(&self.bridge_url).map(|right| ("bridge_url", right))
     }
 }
 

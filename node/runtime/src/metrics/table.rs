@@ -177,6 +177,18 @@ pub const METRICS: &[Metric] = &[
         "Outbound requests and settings refused because the address is neither public nor in `egress.allow`.",
     ),
     counter(
+        "kaiwa_oauth_token_fetches_total",
+        "Requests to the OAuth token endpoints of external systems, by outcome: ok, failed.",
+    ),
+    counter(
+        "kaiwa_oauth_grants_total",
+        "Requests to `/oauth/token`, by outcome: issued, or the OAuth error code.",
+    ),
+    counter(
+        "kaiwa_mcp_tool_calls_total",
+        "Tool calls on `/mcp`, by tool and outcome: succeeded, rejected (4xx), failed (5xx).",
+    ),
+    counter(
         "kaiwa_webhook_attempts_total",
         "Webhook delivery attempts, by outcome: delivered, rejected, unavailable, gone.",
     ),
@@ -242,7 +254,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_import_lines_total",
-        "Lines of completed import requests, by status: imported, exists, erased, expired, failed.",
+        "Lines of completed import requests, by status: imported, updated, exists, changed, erased, expired, failed.",
     ),
     counter(
         "kaiwa_import_messages_total",
@@ -576,6 +588,10 @@ pub const METRICS: &[Metric] = &[
     ),
     counter("kaiwa_sessions_started_total", "Sign-ins of staff, by method."),
     counter(
+        "kaiwa_idempotent_requests_total",
+        "Requests whose `Idempotency-Key` was already known or whose response could not be stored, by outcome.",
+    ),
+    counter(
         "kaiwa_rate_limited_total",
         "Requests, frames and connections rejected by a limit, by limit.",
     ),
@@ -890,6 +906,8 @@ pub const METRICS: &[Metric] = &[
 /// event.
 pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
+    ("kaiwa_tenant_moves_total", &[("outcome", "completed")]),
+    ("kaiwa_tenant_moves_total", &[("outcome", "rolled_back")]),
     ("kaiwa_voice_events_total", &[("event", "ivr_failed")]),
     ("kaiwa_voice_events_total", &[("event", "outbound_blocked")]),
     (
@@ -943,6 +961,13 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "failed")]),
     ("kaiwa_ai_agent_tool_calls_total", &[("outcome", "unknown")]),
     ("kaiwa_egress_refused_total", &[]),
+    ("kaiwa_oauth_token_fetches_total", &[("outcome", "ok")]),
+    ("kaiwa_oauth_token_fetches_total", &[("outcome", "failed")]),
+    ("kaiwa_oauth_grants_total", &[("outcome", "issued")]),
+    (
+        "kaiwa_mcp_tool_calls_total",
+        &[("tool", "find_conversations"), ("outcome", "succeeded")],
+    ),
     ("kaiwa_webhook_attempts_total", &[("outcome", "delivered")]),
     ("kaiwa_webhook_attempts_total", &[("outcome", "rejected")]),
     ("kaiwa_stream_attempts_total", &[("outcome", "delivered")]),
@@ -1008,6 +1033,11 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_sessions_started_total", &[("method", "password")]),
     ("kaiwa_auth_failures_total", &[("reason", "expired")]),
     ("kaiwa_auth_failures_total", &[("reason", "bad_signature")]),
+    ("kaiwa_idempotent_requests_total", &[("outcome", "replayed")]),
+    ("kaiwa_idempotent_requests_total", &[("outcome", "reused")]),
+    ("kaiwa_idempotent_requests_total", &[("outcome", "in_use")]),
+    ("kaiwa_idempotent_requests_total", &[("outcome", "unavailable")]),
+    ("kaiwa_idempotent_requests_total", &[("outcome", "not_stored")]),
     ("kaiwa_rate_limited_total", &[("limit", "frames")]),
     ("kaiwa_rate_limited_total", &[("limit", "requests")]),
     ("kaiwa_rate_limited_total", &[("limit", "connections")]),

@@ -85,6 +85,10 @@ fn report_everything() {
     ai_tokens(1);
     ai_tool_call("succeeded");
     egress_refused();
+    oauth_token_fetch("ok");
+    oauth_grant("issued");
+    idempotent_request("replayed");
+    mcp_tool_call("report", StatusCode::OK);
     webhook_attempt("delivered");
     webhook_lag_seconds("t", Duration::from_secs(5));
     stream_attempt("delivered");

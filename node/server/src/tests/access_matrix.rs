@@ -35,6 +35,7 @@ const PUBLIC: &[&str] = &[
     "GET /readyz/active",
     "GET /metrics",
     "GET /openapi.json",
+    "GET /asyncapi.json",
     "GET /v1/avatars/{tenant}/{agent}/{digest}",
     "GET /v1/channels/{tenant}/{channel}",
     "POST /v1/channels/{tenant}/{channel}",
@@ -211,6 +212,7 @@ async fn the_public_api_enforces_permissions() {
     for path in [
         "conversations/{conversation}/entries",
         "contacts/{customer}",
+        "changes/contacts",
         "contact-export",
         "files/{file}",
         "search",

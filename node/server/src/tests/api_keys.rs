@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use engine::service::credentials::verify_api_key;
 use protocol::access::Permission;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
@@ -78,6 +79,10 @@ async fn a_key_cannot_exceed_or_outlive_its_creator() {
     assert_eq!(rig.post(&keys(), secret(&parent), wider).await.status, 403);
     let longer = json!({"name": "child", "scopes": scopes, "expires_at_ms": expires_at_ms + 1});
     assert_eq!(rig.post(&keys(), secret(&parent), longer).await.status, 422);
+    for name in ["voice", routing::automation::ACTOR] {
+        let reserved = json!({"name": name, "scopes": scopes});
+        assert_eq!(rig.post(&keys(), secret(&parent), reserved).await.status, 422);
+    }
     let body = json!({"name": "child", "scopes": scopes});
     let child = rig.post(&keys(), secret(&parent), body).await.ok();
     assert_eq!(child["api_key"]["expires_at_ms"], expires_at_ms);
@@ -160,4 +165,61 @@ async fn a_key_follows_the_access_of_its_creator() {
     rig.admin("DELETE", &member, None).await.ok();
     let listed = rig.get(&keys(), secret(&inherited)).await.ok();
     assert_eq!(listed["api_keys"].as_array().unwrap().len(), 1);
+}
+
+async fn request_token(rig: &TestNode, key: &Value, secret: &str, scope: &str) -> Value {
+    let id = key["api_key"]["id"].as_str().unwrap();
+    let form = format!("grant_type=client_credentials&client_id={id}&client_secret={secret}&scope={scope}");
+    let mut request = TestNode::request("POST", "/oauth/token", None, Some(form));
+    let media_type = "application/x-www-form-urlencoded".parse().unwrap();
+    request.headers_mut().insert("content-type", media_type);
+    serde_json::from_str(&TestNode::send(&rig.public, request).await.text).unwrap()
+}
+
+#[tokio::test]
+async fn an_access_token_cannot_gain_scopes_or_time() {
+    let rig = super::rig_with_protocols().await;
+    let key = create(
+        &rig,
+        json!({"name": "crm", "scopes": ["security:write", "events:read"]}),
+    )
+    .await;
+    let issued = request_token(&rig, &key, secret(&key), "security:write").await;
+    let token = issued["access_token"].as_str().unwrap();
+    rig.get(&keys(), token).await.ok();
+    let feed = format!("/v1/admin/tenants/{OWN_TENANT}/feed");
+    assert_eq!(rig.get(&feed, token).await.status, 403);
+
+    let wider = request_token(&rig, &key, secret(&key), "").await;
+    let wider = wider["access_token"].as_str().unwrap();
+    rig.get(&feed, wider).await.ok();
+    let spliced = [wider.rsplit_once('.').unwrap().0, token.rsplit_once('.').unwrap().1].join(".");
+    assert_eq!(rig.get(&feed, &spliced).await.problem(), (401, "token_invalid"));
+
+    assert_eq!(request_token(&rig, &key, token, "").await["error"], "invalid_client");
+    let child = json!({"name": "child", "scopes": ["security:write"]});
+    assert_eq!(rig.post(&keys(), token, child).await.status, 403);
+    let later = verify_api_key(&*rig.state.backend, token, now_ms() + 3_602_000).await;
+    assert_eq!(later.unwrap_err().code, "token_expired");
+
+    rig.admin("DELETE", &path(&key), None).await.ok();
+    assert_eq!(rig.get(&keys(), token).await.problem(), (401, "token_invalid"));
+}
+
+#[tokio::test]
+async fn an_access_token_cannot_obtain_a_secret_from_a_stored_response() {
+    let rig = super::rig_with_protocols().await;
+    let key = create(&rig, json!({"name": "crm", "scopes": ["security:write"]})).await;
+    let issued = request_token(&rig, &key, secret(&key), "").await;
+    let create_child = |bearer: &str| {
+        let body = json!({"name": "child", "scopes": ["security:write"]}).to_string();
+        let mut request = TestNode::request("POST", &keys(), Some(bearer), Some(body));
+        request
+            .headers_mut()
+            .insert("idempotency-key", "child".parse().unwrap());
+        TestNode::send(&rig.public, request)
+    };
+    create_child(secret(&key)).await.ok();
+    let replay = create_child(issued["access_token"].as_str().unwrap()).await;
+    assert_eq!(replay.problem(), (410, "idempotency_result_unavailable"));
 }

@@ -235,19 +235,7 @@ async fn invalid_ids_and_parameters_are_rejected() {
 #[tokio::test]
 async fn malformed_idempotency_keys_are_rejected() {
     let rig = crate::tests::rig().await;
-    for key in [
-        "",
-        "7",
-        "-",
-        "1-",
-        "-1",
-        "1-2-3",
-        "a-b",
-        "+1-2",
-        "1- 2",
-        "99999999999999999999-1",
-        "1-0x2",
-    ] {
+    for key in ["", "\"\"", "a\tb", "é", &"x".repeat(256)] {
         let mut request = TestNode::request(
             "POST",
             "/v1/conversations",

@@ -1,5 +1,6 @@
 //! Tests of contact fields, addresses, merging and visitor identification.
 
+use protocol::access::Permission;
 use protocol::token::Role;
 use serde_json::{Value, json};
 use testing::{OTHER_TENANT, OWN_TENANT, TestNode, agent, customer, supervisor, token};
@@ -219,4 +220,16 @@ async fn assignee_can_read_the_customers_earlier_conversations() {
     let note = json!({ "body": { "text": "x" } });
     let wrong = rig.post(&format!("{first}/notes"), &aiko, note).await;
     assert_eq!(wrong.status.as_u16(), 404, "earlier conversations are read-only");
+}
+
+#[tokio::test]
+async fn an_update_returns_the_contact_only_to_a_caller_who_may_read_it() {
+    let rig = rig().await;
+    let updated = update_contact(&rig, "ann", json!({"fields": {"name": "Ann Lee"}})).await;
+    assert_eq!(updated, known(&rig, "ann").await);
+    let writer = rig.api_key(&[Permission::ContactsWrite]).await;
+    let update = json!({"fields": {"plan": "gold"}});
+    let response = rig.call("PATCH", "/v1/contacts/ann", &writer, update).await;
+    assert!(!response.text.contains("Ann Lee"), "{response:?}");
+    assert_eq!(response.ok()["customer"], "ann");
 }

@@ -291,3 +291,74 @@ async fn import_waits_for_a_search_index_that_is_behind() {
     let status = admin_get(&rig, "search-index").await;
     assert_eq!((&status["conversations"], &status["contacts"]), (&json!(1), &json!(1)));
 }
+
+#[tokio::test]
+async fn email_address_matches_a_contact_unless_both_have_their_own_ids() {
+    let (rig, day_ms) = rig().await;
+    let lines = ["ann", &CustomerId::contact(7).0, "bob"].map(|customer| {
+        let mut line = line(customer, day_ms);
+        line["contact"]["fields"]["email"] = json!("Family@example.org");
+        line
+    });
+    for _ in 0..2 {
+        let results = import(&rig, &lines).await;
+        let customers: Vec<_> = results.iter().map(|result| result["customer"].clone()).collect();
+        assert_eq!(customers, ["ann", "ann", "bob"]);
+    }
+}
+
+#[tokio::test]
+async fn changed_conversation_is_reported_with_the_time_of_its_last_imported_message() {
+    let (rig, day_ms) = rig().await;
+    let (first, mut later) = (line("ann", day_ms), line("ann", day_ms));
+    later["messages"][2]["at_ms"] = json!(day_ms + 9_000);
+    let results = import(&rig, &[first, later]).await;
+    assert_eq!(statuses(&results), ["imported", "changed"]);
+    assert_eq!(results[1]["imported_until_ms"], day_ms + 5_000);
+}
+
+fn erase_contact(rig: &TestNode, customer: &str) {
+    let erase = Command::Erase {
+        conversations: Vec::new(),
+        customers: vec![CustomerId(customer.to_owned())],
+        by: Principal::Admin("root".to_owned()),
+    };
+    rig.run(OWN_TENANT, erase);
+}
+
+#[tokio::test]
+async fn erased_contact_is_not_recreated_under_another_id() {
+    let (rig, day_ms) = rig().await;
+    import(&rig, &[line("ann", day_ms)]).await;
+    erase_contact(&rig, "ann");
+    let mut later = line("ann", day_ms + DAY_MS);
+    later["contact"]["id"] = json!(CustomerId::contact(7).0);
+    let results = import(&rig, &[later, line("bob", day_ms)]).await;
+    assert_eq!(statuses(&results), ["erased", "imported"]);
+
+    let mut moved = line("bob", day_ms);
+    moved["contact"]["id"] = json!("ann");
+    assert_eq!(statuses(&import(&rig, &[moved]).await), ["erased"]);
+    let path = format!("/v1/conversations/{}", id_of(&results[1]));
+    rig.get(&path, &supervisor()).await.ok();
+}
+
+#[tokio::test]
+async fn resumed_import_erases_the_files_of_an_erased_contact() {
+    let (rig, day_ms) = rig().await;
+    let post = |path: &str, body: String| {
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/import/{path}");
+        TestNode::send(&rig.admin, TestNode::request("POST", &path, Some(API_KEY), Some(body)))
+    };
+    let planned = post("conversations?dry_run=true", line("ann", day_ms).to_string())
+        .await
+        .ok();
+    let id = id_of(&planned["results"][0]);
+    post(&format!("files?conversation={id}&name=a.txt"), "Passport".to_owned())
+        .await
+        .ok();
+    erase_contact(&rig, "ann");
+
+    assert_eq!(statuses(&import(&rig, &[line("ann", day_ms)]).await), ["erased"]);
+    assert!(rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().is_erased(id));
+}

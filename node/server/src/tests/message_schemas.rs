@@ -3,6 +3,8 @@
 //! Samples are generated from each schema, parsed into the Rust type and serialized as a node or client does. A new
 //! frame or event is therefore covered without a sample of its own.
 
+use api::openapi::SchemaForm;
+use api::openapi::schemas::members;
 use boon::{Compiler, Schemas};
 use engine::feed::EventPayload;
 use protocol::frames::{ClientEnvelope, ClientFrame, ServerFrame};
@@ -49,10 +51,6 @@ impl Validator {
             None => Ok(()),
         }
     }
-}
-
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    value.as_object().into_iter().flatten()
 }
 
 fn resolve(reference: &Value) -> &'static Value {
@@ -146,6 +144,7 @@ fn every_server_frame_has_a_matching_schema() {
 fn every_event_type_has_a_matching_schema() {
     let (mut validator, webhooks) = (Validator::new(), &openapi_document()["webhooks"]);
     assert!(webhooks["conversation.message"].is_object() && webhooks["policy.changed"].is_object());
+    assert!(webhooks.as_object().unwrap().keys().eq(&EventPayload::types()));
     for (kind, _) in members(webhooks) {
         for mut event in samples(event_schema(kind)) {
             let parse =
@@ -155,6 +154,64 @@ fn every_event_type_has_a_matching_schema() {
             (event["type"], event["data"]) = (json!(kind), data);
             validator.check(event_schema(&kind), &event).unwrap();
         }
+    }
+}
+
+#[test]
+fn only_the_extensible_form_allows_what_later_versions_send() {
+    let content = json!({"kind": "message", "author": {"role": "customer"}, "body": {"text": "Hello"}});
+    let with = |mut object: Value, field: &str, value: Value| {
+        object[field] = value;
+        object
+    };
+    let first_sample = |name: &str| {
+        samples(&openapi_document()["components"]["schemas"][name])
+            .next()
+            .unwrap()
+    };
+    let later = [
+        ("EntryContent", json!({"kind": "hologram"})),
+        (
+            "EntryContent",
+            with(content.clone(), "author", json!({"role": "robot"})),
+        ),
+        ("ServerFrame", json!({"v": 1, "type": "hologram"})),
+        (
+            "Event",
+            with(first_sample("PolicyChangedEvent"), "type", json!("hologram.sent")),
+        ),
+        (
+            "ConversationUpdatedEventData",
+            with(
+                first_sample("ConversationUpdatedEventData"),
+                "changes",
+                json!({"status": "frozen"}),
+            ),
+        ),
+        ("Presence", json!("asleep")),
+        ("Text", json!({"text": "Hello", "tone": "warm"})),
+    ];
+    for strict in [true, false] {
+        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+        compiler
+            .add_resource(DOCUMENT_URL, super::api_spec().openapi(SchemaForm { strict }))
+            .unwrap();
+        let mut allows = |name: &str, value: &Value| {
+            let index = compiler.compile(&format!("{DOCUMENT_URL}#/components/schemas/{name}"), &mut schemas);
+            schemas.validate(value, index.unwrap()).is_ok()
+        };
+        for (name, value) in &later {
+            assert_eq!(allows(name, value), !strict, "{name}: {value}");
+        }
+        assert!(allows("EntryContent", &content));
+        assert!(
+            !allows("EntryContent", &json!({"kind": "message"})),
+            "a known kind needs its fields"
+        );
+        assert!(
+            !allows("ClientFrame", &json!({"v": 1, "type": "hologram"})),
+            "requests stay strict"
+        );
     }
 }
 

@@ -141,7 +141,7 @@ async fn an_idempotency_key_is_documented_where_it_is_read() {
         for key in keys {
             let mut request = TestNode::request(&method.to_uppercase(), &concrete(&path), Some(&key), None);
             let headers = request.headers_mut();
-            headers.insert("idempotency-key", "no key".parse().unwrap());
+            headers.insert("idempotency-key", "".parse().unwrap());
             let got = TestNode::send(router, request).await;
             is_read |= got.json["code"] == "bad_idempotency_key";
             is_changed |= got.status.is_success() && method != "get";
@@ -196,6 +196,14 @@ fn every_operation_is_fully_described() {
             operation["tags"].as_array().is_some_and(|tags| tags.len() == 1),
             "{here}: expected exactly one tag"
         );
+        assert!(
+            document["tags"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|tag| tag["name"] == operation["tags"][0]),
+            "{here}: describe its tag in node/api/src/openapi/names.rs"
+        );
         let responses = operation["responses"].as_object().unwrap();
         // The login routes respond with redirects.
         let success = if (path.starts_with("/v1/login") || path.starts_with("/v1/mailbox-sign-in")) && method == "get" {
@@ -247,7 +255,7 @@ fn every_operation_is_fully_described() {
             } else if path == "/v1/events" {
                 BTreeSet::from_iter(bodies.clone())
                     == BTreeSet::from(["application/cloudevents+json", "application/cloudevents-batch+json"])
-            } else if path.ends_with("/import/conversations") {
+            } else if path.contains("/import/") {
                 bodies == ["application/x-ndjson"]
             } else {
                 bodies == ["application/json"; 1][..usize::from(takes_body)]
@@ -274,7 +282,11 @@ fn request_schemas_forbid_unknown_fields() {
 async fn document_is_served_on_both_listeners_without_a_key() {
     let rig = crate::tests::rig().await;
     for (router, is_public) in [(&rig.public, true), (&rig.admin, false)] {
-        let got = TestNode::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
+        let got = TestNode::send(
+            router,
+            Request::get("/openapi.json?strict=true").body(Body::empty()).unwrap(),
+        )
+        .await;
         assert_eq!(got.header("content-type"), Some("application/json"));
         let served = got.ok();
         let has = |path: &str, method: &str| served["paths"][path][method].is_object();
@@ -360,4 +372,18 @@ fn parameters_that_share_a_name_keep_their_own_schemas() {
     assert!(export.contains("vcon") && !export.contains("csv"), "{export}");
     let by = schema("/v1/reports/summary", "by");
     assert!(by.contains("topic") && !by.contains("interval"), "{by}");
+    // Shard 0 holds the cluster metadata.
+    let shard = schema("/v1/admin/cluster/shards/{shard}/backup", "shard");
+    assert!(shard.contains(r#""minimum":0"#), "{shard}");
+}
+
+#[test]
+fn no_schema_is_a_tuple() {
+    for (name, schema) in document()["components"]["schemas"].as_object().unwrap() {
+        let is_tuple = schema.to_string().contains("prefixItems");
+        assert!(
+            !is_tuple,
+            "{name} has a tuple, which client generators reject: use a struct"
+        );
+    }
 }

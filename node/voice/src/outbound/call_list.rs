@@ -212,7 +212,7 @@ pub(super) async fn remove(store: &RecordStore, records: &[Record<Entry>]) -> Re
 }
 
 /// Returns the contact that a key of [`POSITIONS`] refers to.
-async fn find(store: &RecordStore, position: &str) -> Result<Option<Record<Entry>>, Problem> {
+pub(super) async fn find(store: &RecordStore, position: &str) -> Result<Option<Record<Entry>>, Problem> {
     let mut seen = 0;
     // The contact can move between the two reads.
     while let Some(key) = store.get(POSITIONS, position).await?.filter(|key| key.version != seen) {

@@ -1,4 +1,4 @@
-//! Retention and erasure of campaign lists.
+//! Retention of campaign lists, and the export and erasure of a contact's entries.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,16 +7,20 @@ use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::customers::Profile;
-use engine::service::privacy::ContactRecords;
+use engine::service::privacy::{ContactRecords, ExportedRecord};
 use engine::service::records::{KeyRange, RecordStore, retry_on_conflict};
 use policy::resources::{CallCampaign, Resource, VoiceLine};
+use protocol::access::Identity;
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
+use serde_json::json;
 
-use super::call_list::{BATCH_CONTACTS, CONTACTS, CallList, CallListStatus, POSITIONS, prefix_of, remove, remove_at};
+use super::call_list::{
+    BATCH_CONTACTS, CONTACTS, CallList, CallListStatus, POSITIONS, find, prefix_of, remove, remove_at,
+};
 use super::dial::resources;
-use crate::destinations::{NumberKeys, parse};
+use crate::destinations::{DO_NOT_CALL, NumberKeys, parse};
 
 const INTERVAL: Duration = Duration::from_secs(60);
 const DAY_MS: u64 = 86_400_000;
@@ -105,30 +109,86 @@ async fn remove_range(store: &RecordStore, mut range: KeyRange, revision: u64) -
     }
 }
 
-/// Removes an erased contact's numbers from all campaigns. The do-not-call list keeps them, or they could be called.
-pub(crate) struct Eraser;
+/// A contact's entries in campaigns and in the do-not-call list.
+pub(crate) struct ListEntries;
 
 #[async_trait]
-impl ContactRecords for Eraser {
+impl ContactRecords for ListEntries {
+    /// The do-not-call list keeps the contact's numbers, or they could be called.
     async fn erase(&self, state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem> {
         let store = state.records(tenant);
         if store.revision(CONTACTS).await? == 0 {
             return Ok(());
         }
-        let keys = NumberKeys::load(&store).await?;
-        let mut ids = BTreeSet::new();
-        for line in resources::<VoiceLine>(state, tenant).await?.values() {
-            let addresses = contact.addresses.keys().map(|(_, address)| address.as_str());
-            let provided = contact.provided.get("phone").map(|it| it.value.as_str());
-            for typed in addresses.chain(contact.text("phone")).chain(provided) {
-                ids.extend(parse(&line.country, typed).map(|number| keys.of(&number)));
-            }
-        }
-        for id in ids {
+        let mut numbers: Vec<&str> = contact.addresses.keys().map(|(_, address)| address.as_str()).collect();
+        numbers.extend(contact.text("phone"));
+        numbers.extend(contact.provided.get("phone").map(|it| it.value.as_str()));
+        for id in entry_ids(state, tenant, &numbers).await? {
             for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
                 remove_at(&store, &position).await?;
             }
         }
         Ok(())
     }
+
+    async fn export(
+        &self,
+        state: &AppState,
+        caller: &Identity,
+        contact: &Profile,
+    ) -> Result<Vec<ExportedRecord>, Problem> {
+        let (store, mut exported) = (state.records(caller.tenant), Vec::new());
+        if store.revision(CONTACTS).await? == 0 && store.revision(DO_NOT_CALL).await? == 0 {
+            return Ok(exported);
+        }
+        let campaigns = resources::<CallCampaign>(state, caller.tenant).await?;
+        for id in entry_ids(state, caller.tenant, &verified_addresses(contact)).await? {
+            for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                if let Some(entry) = find(&store, &position).await?.map(|record| record.value)
+                    && let Some(campaign) = campaigns.get(&entry.campaign)
+                    && caller.queues.contains(campaign.queue)
+                {
+                    exported.push(ExportedRecord {
+                        kind: "call_campaign".to_owned(),
+                        data: json!({"campaign": entry.campaign, "contact": entry.contact}),
+                    });
+                }
+            }
+            if let Some(record) = store.get(DO_NOT_CALL, &id).await? {
+                exported.push(ExportedRecord {
+                    kind: "do_not_call".to_owned(),
+                    data: json!(record.value),
+                });
+            }
+        }
+        Ok(exported)
+    }
+}
+
+/// Returns the contact's addresses and `phone` field, except unverified ones, which may be someone else's.
+fn verified_addresses(contact: &Profile) -> Vec<&str> {
+    let verified = contact.addresses.iter().filter(|(_, source)| source.is_verified());
+    let has_phone = contact
+        .field_sources
+        .get("phone")
+        .is_some_and(|source| source.is_verified());
+    let phone = contact.text("phone").filter(|_| has_phone);
+    verified
+        .map(|((_, address), _)| address.as_str())
+        .chain(phone)
+        .collect()
+}
+
+/// Returns the IDs under which lists would store `numbers`, as they are written and as each voice line dials them.
+async fn entry_ids(state: &AppState, tenant: TenantId, numbers: &[&str]) -> Result<BTreeSet<String>, Problem> {
+    let keys = NumberKeys::load(&state.records(tenant)).await?;
+    let lines = resources::<VoiceLine>(state, tenant).await?;
+    let mut ids = BTreeSet::new();
+    for typed in numbers {
+        ids.insert(keys.of(typed));
+        for line in lines.values() {
+            ids.extend(parse(&line.country, typed).map(|number| keys.of(&number)));
+        }
+    }
+    Ok(ids)
 }

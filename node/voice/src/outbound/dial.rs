@@ -166,14 +166,9 @@ async fn place_call(
     let line = load_line(&state, identity.tenant, &from.line).await?;
     let number = destinations::parse(&line.settings.country, &call.number)?;
     let owner = owner_of(&state, identity.tenant, &number).await?;
-    let contact = match (call.customer, &owner) {
-        (Some(customer), _) => Some(scope::visible_contact(&*state.backend, &identity, CustomerId(customer)).await?),
-        // Dialing a number must not give access to a contact outside the agent's scope.
-        (None, Some(owner)) => match scope::visible_contact(&*state.backend, &identity, owner.customer.clone()).await {
-            Err(problem) if problem.status == 404 => None,
-            found => Some(found?),
-        },
-        (None, None) => None,
+    let contact = match call.customer {
+        Some(customer) => Some(scope::visible_contact(&*state.backend, &identity, CustomerId(customer)).await?),
+        None => if_visible(&state, &identity, owner.as_ref()).await?,
     };
     let dial = Dial {
         conversation: ConversationId(new_id()),
@@ -218,6 +213,19 @@ pub(super) async fn owner_of(state: &AppState, tenant: TenantId, number: &str) -
         }
     }
     Ok(None)
+}
+
+/// Returns a number's owner if the agent sees them. Dialing must not give access to a contact outside the agent's scope.
+pub(super) async fn if_visible(
+    state: &AppState,
+    agent: &Identity,
+    owner: Option<&Profile>,
+) -> Result<Option<Profile>, Problem> {
+    let Some(owner) = owner else { return Ok(None) };
+    match scope::visible_contact(&*state.backend, agent, owner.customer.clone()).await {
+        Err(problem) if problem.status == 404 => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 pub(super) fn is_time_zone(name: &str) -> bool {

@@ -20,7 +20,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::call_list::{CONTACTS, CallList, CallListContact, CallListStatus, CallOutcome, CampaignCall, Entry};
-use super::dial::{Dial, calls_for, load_line, owner_of, resources};
+use super::dial::{Dial, calls_for, if_visible, load_line, owner_of, resources};
 use super::do_not_call;
 use crate::destinations::{DO_NOT_CALL, closed_zone};
 
@@ -262,11 +262,12 @@ async fn call_campaign_contact(
     }
     let line = load_line(&state, agent.tenant, &list.settings.line).await?;
     let owner = owner_of(&state, agent.tenant, &entry.contact.number).await?;
+    let contact = if_visible(&state, &agent, owner.as_ref()).await?;
     let dial = Dial {
         conversation: entry.call.ok_or_else(Problem::internal)?,
         number: &entry.contact.number,
         time_zone: entry.contact.time_zone.as_deref(),
-        contact: owner.as_ref(),
+        contact: contact.as_ref(),
         queue: list.settings.queue,
         campaign: Some(&name),
     };

@@ -1,10 +1,11 @@
 //! Converts synthesized speech to the sample rate of a phone call.
 
-use std::f32::consts::PI;
 use std::io::Cursor;
 
 use anyhow::{Result, ensure};
 use hound::{SampleFormat, WavReader, WavSpec, WavWriter};
+use rubato::audioadapter_buffers::direct::InterleavedSlice;
+use rubato::{Async, FixedAsync, Resampler, SincInterpolationParameters, SincInterpolationType, WindowFunction};
 
 const RATE: usize = 8_000;
 const NARROWBAND: WavSpec = WavSpec {
@@ -13,11 +14,10 @@ const NARROWBAND: WavSpec = WavSpec {
     bits_per_sample: 16,
     sample_format: SampleFormat::Int,
 };
-const CUTOFF_HZ: f32 = 3_600.0;
-/// Half the length of the filter, in output samples.
-const HALF_WIDTH: usize = 10;
-/// The number of positions between two input samples for which the filter is tabulated.
-const PHASES: usize = 128;
+/// The cutoff of the low-pass filter as a fraction of the Nyquist frequency: 3600 Hz.
+const CUTOFF: f32 = 0.9;
+/// The length of the filter, in output samples.
+const FILTER_LENGTH: usize = 20;
 
 /// Converts a PCM or floating-point WAV file of 8 to 96 kHz to 8000 Hz, 16-bit mono.
 pub(super) fn to_narrowband(mut wav: Vec<u8>) -> Result<Vec<u8>> {
@@ -36,7 +36,7 @@ pub(super) fn to_narrowband(mut wav: Vec<u8>) -> Result<Vec<u8>> {
     let gain = 32_768.0 / full_scale / f32::from(spec.channels);
     let mix = |frame: &[f32]| frame.iter().sum::<f32>() * gain;
     let mono: Vec<f32> = samples?.chunks(spec.channels.into()).map(mix).collect();
-    let output = if rate == RATE { mono } else { downsample(&mono, rate) };
+    let output = if rate == RATE { mono } else { downsample(&mono, rate)? };
     ensure!(!output.is_empty(), "it is empty");
     let mut file = Cursor::new(Vec::new());
     let mut writer = WavWriter::new(&mut file, NARROWBAND)?;
@@ -63,28 +63,19 @@ fn repair_length(wav: &mut [u8]) {
     }
 }
 
-/// Resamples by bandlimited interpolation with a Hann-windowed sinc (J. O. Smith, "Digital Audio Resampling").
-fn downsample(input: &[f32], rate: usize) -> Vec<f32> {
-    let (half, band) = (HALF_WIDTH * rate / RATE, 2.0 * CUTOFF_HZ / rate as f32);
-    let weight = |phase: usize, tap: usize| {
-        // The half step keeps `x` away from 0.
-        let x = PI * (tap as f32 + 1.0 - half as f32 - (phase as f32 + 0.5) / PHASES as f32);
-        (band * x).sin() / x * (0.5 + 0.5 * (x / half as f32).cos())
-    };
-    let filter = |phase| (0..2 * half).map(|tap| weight(phase, tap)).collect();
-    let filters: Vec<Vec<f32>> = (0..PHASES).map(filter).collect();
-    let padding = vec![0.0; half];
-    let padded = [&padding[1..], input, &padding].concat();
-    let sample = |index: usize| {
-        let position = index * rate * PHASES / RATE;
-        let taps = filters[position % PHASES].iter().zip(&padded[position / PHASES..]);
-        taps.map(|(weight, sample)| weight * sample).sum()
-    };
-    (0..input.len() * RATE / rate).map(sample).collect()
+fn downsample(input: &[f32], rate: usize) -> Result<Vec<f32>> {
+    let filter = SincInterpolationParameters::new(FILTER_LENGTH * rate / RATE, WindowFunction::Hann)
+        .f_cutoff(CUTOFF)
+        .interpolation(SincInterpolationType::Nearest);
+    let mut resampler = Async::<f32>::new_sinc(RATE as f64 / rate as f64, 1.0, &filter, 1024, 1, FixedAsync::Input)?;
+    let frames = InterleavedSlice::new(input, 1, input.len())?;
+    Ok(resampler.process_all(&frames, input.len(), None)?.take_data())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::f32::consts::PI;
+
     use super::*;
 
     fn sine(hz: f32, rate: u32, index: u32) -> f32 {
@@ -114,8 +105,22 @@ mod tests {
             let wav = to_narrowband(tones(rate, channels)).unwrap();
             let reader = WavReader::new(wav.as_slice()).unwrap();
             assert_eq!((reader.spec(), reader.duration()), (NARROWBAND, 800));
-            for (index, sample) in (0..780).zip(reader.into_samples::<i16>()).skip(20) {
-                let error = f32::from(sample.unwrap()) - sine(1_000.0, 8_000, index);
+            // The filter delays the tone by a fraction of a sample, so fit its phase over whole periods.
+            let samples = reader.into_samples::<i16>().map(|sample| f32::from(sample.unwrap()));
+            let samples: Vec<(u32, f32)> = (0..780).zip(samples).skip(20).collect();
+            let tone = |index| sine(1_000.0, 8_000, index);
+            let energy: f32 = samples.iter().map(|&(index, _)| tone(index).powi(2)).sum();
+            let gain = |shift: u32| {
+                samples
+                    .iter()
+                    .map(|&(index, sample)| sample * tone(index + shift))
+                    .sum::<f32>()
+                    / energy
+            };
+            let (in_phase, quadrature) = (gain(0), gain(2));
+            assert!((in_phase.hypot(quadrature) - 1.0).abs() < 0.01, "{rate} Hz");
+            for (index, sample) in samples {
+                let error = sample - in_phase * tone(index) - quadrature * tone(index + 2);
                 assert!(error.abs() < 100.0, "{rate} Hz, sample {index}: {error}");
             }
         }

@@ -2,6 +2,7 @@
 //! phones are in `chaos-tests/counterparts/voice`.
 
 mod audio;
+mod campaigns;
 
 use std::sync::atomic::Ordering;
 

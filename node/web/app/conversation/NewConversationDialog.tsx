@@ -89,7 +89,7 @@ export function NewConversationDialog({
     change({ idempotencyKey });
     const result = await api.POST("/v1/conversations", { body, headers: { "Idempotency-Key": idempotencyKey } });
     const { conversation, receipt } = await unwrap(result).catch((error: unknown) => {
-      if (!(error instanceof ApiError && error.code === "key_reused")) throw error;
+      if (!(error instanceof ApiError && error.code === "idempotency_key_reused")) throw error;
       change({ idempotencyKey: undefined });
       throw new ApiError({ code: "already_sent" });
     });

@@ -13,6 +13,7 @@ const TECHNICAL = new Set([
   "external_id",
   "external_status",
   "external_turn",
+  "import_version",
   "in_call",
   "ivr_outcome",
   "labelled",

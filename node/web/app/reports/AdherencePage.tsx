@@ -188,7 +188,7 @@ function Agents({ agents }: Pick<Report, "agents">) {
 }
 
 /** The intervals behind one agent's numbers, latest day first. */
-function Intervals({ query }: { query: Query }) {
+function Intervals({ query }: { query: paths[typeof INTERVALS]["get"]["parameters"]["query"] }) {
   const { timeZone } = useReportUrl();
   const result = useQuery({
     queryKey: ["reports", "adherence", "intervals", query],

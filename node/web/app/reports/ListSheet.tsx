@@ -72,7 +72,7 @@ function Reading({ metric, value, scope, children }: ReadingProps) {
 
 function Intervals({ summary, metric }: ListProps) {
   const { params, number, scope } = useNumber({ summary, metric });
-  const result = useAgentIntervals(params);
+  const result = useAgentIntervals({ ...params, report: "workload" });
   const rows = metric.key === "online_time" ? "statuses" : metric.unit === "duration" ? "sums" : "averages";
   return (
     <>

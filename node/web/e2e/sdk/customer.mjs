@@ -5,7 +5,7 @@ import { environments } from "./environments.mjs";
 const { SDK, ENVIRONMENT, KAIWA_URL, TOKEN } = process.env;
 delete globalThis.WebSocket; // Node.js 22 and later have one.
 const extra = await environments[ENVIRONMENT]();
-const { Connection, HttpClient, NodePool, unwrap, upload } = await import(SDK);
+const { BaseClient } = await import(SDK);
 
 const items = new Map();
 const storage = {
@@ -13,18 +13,17 @@ const storage = {
   setItem: items.set.bind(items),
   removeItem: items.delete.bind(items),
 };
-const options = { nodes: new NodePool(KAIWA_URL), tokens: { token: TOKEN }, storageKey: "ann", storage, ...extra };
-const http = new HttpClient(options.nodes, options.tokens);
+const options = { storageKey: "ann", storage, ...extra };
+const client = new BaseClient({ url: KAIWA_URL, token: TOKEN });
 
-const beforeRestart = new Connection(options);
-await beforeRestart.start();
+const beforeRestart = await client.connect(options);
 const { conversation } = await beforeRestart.command({ type: "start", message: { text: "こんにちは" } });
 const message = (text) => ({ type: "message", conversation, body: { text } });
 void beforeRestart.command(message("in flight"));
 void beforeRestart.command(message("queued"));
 beforeRestart.detach();
 
-const connection = new Connection(options);
+const connection = await client.connect(options);
 const texts = (entries) =>
   entries.flatMap(({ content }) => content.body?.text ?? (content.kind === "file" ? content.name : []));
 let handshakes = 0;
@@ -37,17 +36,14 @@ const reply = new Promise((resolve) => {
 const closed = new Promise((resolve) =>
   connection.frames.subscribe(({ content }) => content?.kind === "closed" && resolve()),
 );
-await connection.start();
 await reply;
-await upload(http, conversation, new File(["1 mug"], "order.txt"));
-await http.json("POST", `/v1/conversations/${conversation}/messages`, { body: { text: "ありがとう" } });
+await client.uploadFile(conversation, new File(["1 mug"], "order.txt"));
+await client.request("POST", `/v1/conversations/${conversation}/messages`, { body: { text: "ありがとう" } });
 await connection.command({ type: "close", conversation });
 await closed;
 await connection.command({ type: "rate", conversation, rating: 5 });
 
-const page = await unwrap(
-  http.api.GET("/v1/conversations/{conversation}/entries", { params: { path: { conversation } } }),
-);
+const page = await client.request("GET", `/v1/conversations/${conversation}/entries`);
 const live = texts(connection.transcripts.get(conversation).entries);
 console.log(JSON.stringify({ transport: connection.transport, handshakes, live, fetched: texts(page.entries) }));
 connection.close();

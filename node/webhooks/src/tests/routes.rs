@@ -38,7 +38,11 @@ async fn secret_is_write_only() {
             "{wrong}"
         );
     }
-    put("webhook/crm", hook(&["crm"], url)).await.ok();
+    let filtered = |types: &[&str]| json!({ "url": url, "secrets": ["crm"], "types": types });
+    let misspelled = put("webhook/crm", filtered(&["agent", "conversation.close"])).await;
+    assert_eq!(misspelled.problem(), (422, "invalid_value"));
+    let known = ["agent", "automation", "conversation.email", "conversation.imported"];
+    put("webhook/crm", filtered(&known)).await.ok();
     for path in ["secret", "secret/crm", "secret/crm/versions", "secret/crm?version=1"] {
         let got = rig.admin("GET", &format!("{resources}/{path}"), None).await;
         assert!(got.status.is_success() && !got.text.contains("MfKQ"), "{path}: {got:?}");

@@ -27,6 +27,7 @@ const PAGE_REQUESTS: usize = 500;
 #[serde(deny_unknown_fields)]
 pub(super) struct ListParams {
     /// Leaves out requests whose period ended before this time, in Unix milliseconds. Defaults to 62 days ago.
+    #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     from_ms: Option<u64>,
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,

@@ -38,7 +38,7 @@ impl Tenant {
             return None;
         }
         let settings = &self.stored.queues.get(&row.queue?)?.settings;
-        if settings.idle_pause_ms > 0 && row.is_call() {
+        if row.is_call() {
             return None;
         }
         // A bot's reply is not a response. Its chats qualify only if there are no clocks to keep paused.

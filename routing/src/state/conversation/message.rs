@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{close, idle, ownership, participants, reopening, resume, snooze, start};
+use crate::channels::CALL_ANSWERED;
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::ids::{ConversationId, Seq};
+use crate::ids::{Channel, ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::AbsentAssignee;
@@ -66,6 +67,19 @@ pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Re
     Ok(())
 }
 
+/// Refuses a reply in a phone call or voicemail, unless a channel account or an external participant would receive it.
+pub(crate) fn check_deliverable(d: &Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let row = d.conversation(id)?;
+    let is_by_phone = row.channel.0 == Channel::VOICEMAIL || (row.channel.is_spoken() && row.is_call());
+    if is_by_phone && row.delivery().reach.is_none() && row.features().external_participants.is_empty() {
+        return Err(Rejection::WrongState {
+            is: "a phone call or voicemail".to_owned(),
+            needs: "on a channel that delivers messages".to_owned(),
+        });
+    }
+    Ok(())
+}
+
 /// Appends a message or a file to the transcript, and updates the reply and idle timers.
 pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
     let author = match &said {
@@ -73,6 +87,14 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         _ => Author::System,
     };
     may_post(d, id, &author)?;
+    let is_staff = matches!(
+        author,
+        Author::Agent { .. } | Author::Participant { .. } | Author::Supervisor(_)
+    );
+    let marks_answer = matches!(&said, EntryKind::Message { body, .. } if body.text == CALL_ANSWERED);
+    if is_staff && !marks_answer {
+        check_deliverable(d, id)?;
+    }
     let row = d.conversation(id)?;
     let is_recording = author == Author::System && row.is_call();
     if !row.open() && !is_recording {

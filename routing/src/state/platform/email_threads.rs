@@ -120,6 +120,28 @@ pub(super) fn remember(
     }
 }
 
+/// Records the `Message-ID`s of an imported conversation, so that replies from `from` continue it.
+pub(super) fn remember_imported(
+    d: &mut Draft<'_>,
+    from: &ChannelAddress,
+    conversation: ConversationId,
+    message_ids: &[String],
+) {
+    let known = KnownEmail {
+        conversation,
+        seq: 1,
+        side: None,
+        participants: std::iter::once(participant(d, &from.address)).collect(),
+        expires_ms: d.at_ms.saturating_add(limits::EMAIL_MEMORY_MS),
+    };
+    for message_id in message_ids {
+        let key = message_id_key(d, &from.account, message_id);
+        if get(d, key).is_none() {
+            d.changes.emails.push((key, known.clone()));
+        }
+    }
+}
+
 impl Tenant {
     pub(crate) fn commit_emails(&mut self, emails: Vec<(u64, KnownEmail)>, at_ms: Millis) {
         let stored = &mut self.stored;

@@ -65,10 +65,13 @@ pub(crate) fn store(d: &mut Draft<'_>, small: &SmallFile) -> Result<Receipt, Rej
 /// Validates a new upload and reserves room for it.
 fn admit(d: &mut Draft<'_>, file: FileId, upload: &Upload) -> Result<(), Rejection> {
     let (conversation, by) = (upload.conversation, &upload.by);
-    let author = author(d, conversation, by)?;
+    let author = match upload.role {
+        FileRole::Imported { .. } => importer(d, upload)?,
+        _ => author(d, conversation, by)?,
+    };
     match upload.role {
         FileRole::Message => message::may_post(d, conversation, &author)?,
-        FileRole::Note | FileRole::Staged => validate::staff(d, by)?,
+        FileRole::Note | FileRole::Staged | FileRole::Imported { .. } => validate::staff(d, by)?,
         FileRole::EmailAttachment(_) | FileRole::EmailContent => {}
         FileRole::Download => _ = pending_download(d, conversation, file)?,
     }
@@ -158,6 +161,7 @@ fn complete(
     let by = match &upload.role {
         FileRole::EmailAttachment(author) => author.clone(),
         FileRole::Download => take_download(d, conversation, file)?.author,
+        FileRole::Imported { .. } => importer(d, &upload)?,
         _ => author(d, conversation, &upload.by)?,
     };
     let entry = EntryKind::File {
@@ -187,7 +191,7 @@ fn complete(
                 ..d.receipt_for(conversation)
             }
         }
-        FileRole::Staged | FileRole::EmailContent => d.receipt_for(conversation),
+        FileRole::Staged | FileRole::EmailContent | FileRole::Imported { .. } => d.receipt_for(conversation),
     };
     if upload.role.completes_email() {
         d.conversation_mut(conversation)?
@@ -216,7 +220,10 @@ fn complete(
         sha256,
         at_ms: d.at_ms,
         elsewhere,
-        staff_only: is_hidden || receipt.seq.is_none(),
+        staff_only: match upload.role {
+            FileRole::Imported { private } => private,
+            _ => is_hidden || receipt.seq.is_none(),
+        },
         staged: upload.role == FileRole::Staged,
     })));
     Ok(receipt)
@@ -260,6 +267,14 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
         Principal::Admin(name) if row.is_call() && !name.starts_with(crate::roles::API_KEY_PREFIX) => Author::System,
         _ => Author::Supervisor(by.clone()),
     })
+}
+
+/// Like [`author`], for a conversation that does not exist yet.
+fn importer(d: &Draft<'_>, upload: &Upload) -> Result<Author, Rejection> {
+    match d.base().keys().is_erased(upload.conversation) {
+        true => Err(Rejection::UnknownConversation(upload.conversation)),
+        false => Ok(Author::Supervisor(upload.by.clone())),
+    }
 }
 
 /// Returns a queued download. Fails with `AlreadyExists` if it was stored, given up or canceled.

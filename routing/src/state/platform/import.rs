@@ -1,18 +1,22 @@
-//! Imports closed conversations. The command changes only a counter in the state, and emits everything else for storage.
+//! Imports contacts and conversations. Closed conversations are only emitted for storage. Open ones enter the state
+//! without a transcript entry or event that a channel, bot, rule or webhook would react to.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{contacts, erasure, features};
-use crate::command::{Import, ImportSummary, ImportedConversation, ImportedEntry, Reader, TOKEN_ATTRIBUTES};
+use super::{contacts, email_threads, erasure, features};
+use crate::command::{
+    Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport, Principal, Reader, TOKEN_ATTRIBUTES,
+};
 use crate::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
-use crate::event::{CloseOutcome, Entry, EntryKind, Event, Receipt};
+use crate::event::{AgentItemKind, CloseOutcome, Entry, EntryKind, Event, Receipt};
 use crate::features::FeatureState;
-use crate::ids::{Epoch, Millis, Seq};
+use crate::ids::{CustomerId, Epoch, Millis, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::Classification;
-use crate::state::conversation::start::{NewConversation, new_conversation_row};
+use crate::settings::{Classification, Selector};
+use crate::state::conversation::ownership;
+use crate::state::conversation::start::{self, NewConversation, new_conversation_row};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, Stage};
 use crate::state::rows::tenant::Tenant;
@@ -34,6 +38,18 @@ pub(crate) fn import(d: &mut Draft<'_>, batch: &Import) -> Result<Receipt, Rejec
     }
     let count = batch.conversations.len();
     validate::at_most("number of conversations", count, limits::IMPORT_BATCH_MAX)?;
+    validate::at_most(
+        "number of contact updates",
+        batch.contacts.len(),
+        limits::CONTACT_UPDATES_MAX,
+    )?;
+    for (customer, update) in &batch.contacts {
+        validate_contact_import(customer, update)?;
+        if d.base().keys().was_erased(customer) {
+            return Err(validate::invalid("contact", "was erased"));
+        }
+        emit_contact(d, &batch.by, customer, update);
+    }
     let (mut complete, mut rows, mut transcripts) = (BTreeSet::new(), Vec::new(), Vec::new());
     for part in &batch.conversations {
         validate_import(part, d.at_ms)?;
@@ -56,29 +72,81 @@ pub(crate) fn import(d: &mut Draft<'_>, batch: &Import) -> Result<Receipt, Rejec
             continue;
         };
         for update in &summary.contact {
-            d.emit(Event::ContactImported(Arc::new(ContactUpdateRecord {
-                customer: summary.customer.clone(),
-                at_ms: d.at_ms,
-                by: batch.by.clone(),
-                update: update.clone(),
-            })));
+            emit_contact(d, &batch.by, &summary.customer, update);
         }
-        let feedback = transcript.finish(summary);
-        rows.push((closed_row(d, &transcript, summary), summary.first_reply_at_ms));
-        transcripts.push((transcript.entries, feedback));
+        let (feedback, row) = match &summary.open {
+            Some(open) => (None, open_row(d, &transcript, summary, open)),
+            None => (transcript.finish(summary), closed_row(d, &transcript, summary)),
+        };
+        rows.push((row, summary.first_reply_at_ms));
+        transcripts.push((transcript.entries, feedback, summary));
         complete.insert(id);
     }
     let measured = report::measure_past(d.stored(), &mut rows);
-    for ((row, _), (entries, feedback)) in rows.iter().zip(transcripts) {
+    for ((row, _), (entries, feedback, summary)) in rows.into_iter().zip(transcripts) {
         d.emit(Event::Imported {
             entries,
-            closed: Some(Box::new(row.to_closed(Vec::new()))),
+            closed: (!row.open()).then(|| Box::new(row.to_closed(Vec::new()))),
             feedback,
         });
+        if let Some(open) = &summary.open {
+            admit(d, row, summary, open)?;
+        }
     }
     measured.into_iter().for_each(|event| d.emit(event));
     d.changes.imports = Some(current + 1);
     Ok(d.receipt())
+}
+
+fn emit_contact(d: &mut Draft<'_>, by: &Principal, customer: &CustomerId, update: &ContactUpdate) {
+    d.emit(Event::ContactImported(Arc::new(ContactUpdateRecord {
+        customer: customer.clone(),
+        at_ms: d.at_ms,
+        by: by.clone(),
+        update: update.clone(),
+    })));
+}
+
+/// Gives an open conversation to its assignee, or else to its queue, regardless of capacity and business hours.
+fn admit(d: &mut Draft<'_>, row: Conversation, summary: &ImportSummary, open: &OpenImport) -> Result<(), Rejection> {
+    let (conversation, epoch, assigned_at_ms) = (row.id, row.epoch, d.at_ms);
+    let queue = summary.queue.ok_or(Rejection::NothingOutstanding)?;
+    let awaits_opening = !d.queue(queue)?.open;
+    let count = d.base().counts().open() as usize + d.changes.conversations.len() + 1;
+    validate::at_most("number of open conversations", count, limits::CONVERSATIONS_MAX)?;
+    d.put_conversation(row);
+    d.emit(Event::ImportedOpen {
+        conversation,
+        customer: summary.customer.clone(),
+    });
+    if let Some(reach) = &summary.reach {
+        email_threads::remember_imported(d, reach, conversation, &open.email_message_ids);
+    }
+    let Some(agent) = summary.agent.filter(|agent| ownership::is_person(d, *agent)) else {
+        d.conversation_mut(conversation)?
+            .update_queueing(|queueing| queueing.awaits_opening = awaits_opening);
+        return start::wait(d, conversation);
+    };
+    let stage = if open.pending {
+        Stage::Paused { agent, assigned_at_ms }
+    } else {
+        ownership::waive_capacity(d, agent, &summary.channel)?;
+        Stage::Assigned { agent, assigned_at_ms }
+    };
+    let row = d.enter(conversation, stage)?;
+    row.answered = true;
+    row.service.answered_at_ms.get_or_insert(assigned_at_ms);
+    let (channel, customer) = (summary.channel.clone(), summary.customer.clone());
+    d.agent_item(
+        agent,
+        AgentItemKind::Assigned {
+            conversation,
+            epoch,
+            queue,
+            channel,
+            customer,
+        },
+    )
 }
 
 /// The entries of one part of an imported conversation.
@@ -98,12 +166,7 @@ impl<'a> Transcript<'a> {
             last_seq_for_customer: part.last_seq_for_customer,
         };
         for (at_ms, entry) in &part.entries {
-            let kind = match entry.clone() {
-                ImportedEntry::Message { author, body } => EntryKind::Message { author, body },
-                ImportedEntry::Note { by, body } => EntryKind::Note { by, body },
-                ImportedEntry::Joined(agent) => EntryKind::Joined { agent },
-            };
-            transcript.append(*at_ms, kind);
+            transcript.append(*at_ms, entry.clone().into());
         }
         transcript
     }
@@ -155,8 +218,8 @@ fn outcome(summary: &ImportSummary) -> CloseOutcome {
     }
 }
 
-/// Builds the row that the conversation would have if it had taken place here.
-fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSummary) -> Conversation {
+/// Builds the part of a row that open and closed conversations have in common.
+fn past_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSummary) -> Conversation {
     let new = NewConversation {
         id: transcript.part.id,
         channel: &summary.channel,
@@ -165,6 +228,7 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
         tags: &summary.tags,
         classification: &Classification {
             priority: summary.priority,
+            selectors: summary.open.iter().map(|_| Selector::not_a_bot()).collect(),
             ..Classification::default()
         },
         schedule: None,
@@ -175,12 +239,10 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
     let mut row = Conversation {
         queue: summary.queue,
         entered: summary.queue,
-        stage: Stage::Closed { until_ms: closed_at_ms },
         epoch: Epoch(1),
         left_at_ms: Some(closed_at_ms),
         answered: summary.assigned_at_ms.is_some(),
         replied: outcome(summary) == CloseOutcome::Answered,
-        resolved: summary.resolved,
         started_at_ms,
         since_ms: started_at_ms,
         waiting_since_ms: started_at_ms,
@@ -193,7 +255,6 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
         row.record_response();
     }
     row.offers.last_agent = summary.agent;
-    row.service.assignee = summary.agent;
     row.tracking.updated_at_ms = closed_at_ms;
     row.notes.disposition = summary.disposition.clone().map(Arc::new);
     // Otherwise a channel would forward the replies as unread once the conversation is restored.
@@ -201,13 +262,49 @@ fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSu
         .read
         .push((Reader::Customer, transcript.last_seq_for_customer));
     row.service.answered_at_ms = summary.assigned_at_ms;
+    if let Some(reach) = &summary.reach {
+        // The outbox regards a tracked message as delivered unless it lists it.
+        row.update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (Some(reach.clone()), Some(1)));
+    }
+    row.extras_mut().features = tagged(summary).into();
+    row
+}
+
+/// Builds the row that a closed conversation would have if it had taken place here.
+fn closed_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSummary) -> Conversation {
+    let (mut row, closed_at_ms) = (past_row(d, transcript, summary), summary.closed_at_ms);
+    row.stage = Stage::Closed { until_ms: closed_at_ms };
+    row.resolved = summary.resolved;
+    row.service.assignee = summary.agent;
     row.service.ended_at_ms = Some(closed_at_ms);
     row.service.outcome = Some(outcome(summary));
     row.service.served_ms = summary.assigned_at_ms.map_or(0, |at_ms| closed_at_ms - at_ms);
-    let extras = row.extras_mut();
-    extras.rating = summary.rating.as_ref().map(|(rating, _)| *rating);
-    extras.features = tagged(summary).into();
+    row.extras_mut().rating = summary.rating.as_ref().map(|(rating, _)| *rating);
     row.compact();
+    row
+}
+
+/// Builds the row of an open conversation. It keeps its age in the queue, but its timers start now.
+fn open_row(
+    d: &mut Draft<'_>,
+    transcript: &Transcript<'_>,
+    summary: &ImportSummary,
+    open: &OpenImport,
+) -> Conversation {
+    let mut row = past_row(d, transcript, summary);
+    (row.waiting_since_ms, row.queue_since_ms) = (d.at_ms, d.at_ms);
+    // An escalation step could write to the customer or close the conversation.
+    row.escalated = u8::MAX;
+    (row.awaiting_reply, row.customer_spoke) = (open.awaiting_reply, true);
+    if open.awaiting_reply {
+        row.owe_response();
+    }
+    row.tracking.activity.status_change_ms = d.at_ms;
+    row.extras_mut().promised = true;
+    match row.is_live() {
+        true => row.update_triage(|triage| triage.is_follow_up = true),
+        false => row.left_at_ms = None,
+    }
     row
 }
 
@@ -279,10 +376,38 @@ fn validate_summary(summary: &ImportSummary, started_at_ms: Millis) -> Result<()
         let bytes = comment.as_ref().map_or(0, String::len);
         validate::length("rating comment", bytes, limits::SURVEY_COMMENT_MAX_BYTES)?;
     }
-    summary.contact.iter().try_for_each(|update| match update {
+    if let Some(reach) = &summary.reach {
+        validate::name("account", &reach.account)?;
+        validate::length("address", reach.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    }
+    if let Some(open) = &summary.open {
+        validate::at_most(
+            "number of message IDs",
+            open.email_message_ids.len(),
+            limits::INBOUND_DEDUP_WINDOW,
+        )?;
+        let is_call = summary.channel.is_spoken() || summary.attributes.contains_key(crate::channels::TELEPHONE_LINE);
+        if summary.queue.is_none() || summary.rating.is_some() || is_call {
+            let why = "an open conversation needs a queue, and cannot be rated or be a call";
+            return Err(validate::invalid("status", why));
+        }
+    }
+    summary
+        .contact
+        .iter()
+        .try_for_each(|update| validate_contact_import(&summary.customer, update))
+}
+
+/// Checks an imported update of a contact or company.
+///
+/// # Errors
+/// Fails if a limit is exceeded, or if the update does more than add fields or an address.
+pub fn validate_contact_import(customer: &CustomerId, update: &ContactUpdate) -> Result<(), Rejection> {
+    validate::contact_or_company(customer)?;
+    match update {
         ContactUpdate::Fields(_) | ContactUpdate::Address { theirs: true, .. } => {
-            contacts::validate_update(&summary.customer, update)
+            contacts::validate_update(customer, update)
         }
         _ => Err(validate::invalid("contact", "can only add fields and addresses")),
-    })
+    }
 }

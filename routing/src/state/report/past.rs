@@ -13,7 +13,7 @@ use crate::state::draft::Changes;
 use crate::state::rows::conversation::{Conversation, FirstWait, WaitEnd};
 use crate::state::rows::tenant::TenantRows;
 
-/// Returns the marks and the summed report rows of closed conversations, each given with the time of its first reply.
+/// Returns the marks and the summed report rows of imported conversations, each given with the time of its first reply.
 /// Also completes the measurements in the conversations, which a later edit needs to correct the tag report.
 pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Option<Millis>)]) -> Vec<Event> {
     let (mut report, mut changes) = (Report::default(), Changes::default());
@@ -34,9 +34,16 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
     for (row, first_reply_at_ms) in rows {
         fold.at_ms = row.started_at_ms;
         fold.mark(row, Mark::Contacted);
-        row.service.first_wait = Some(fold.past_wait(row, *first_reply_at_ms));
-        fold.past_work(row);
-        fold.tally(None, Some(row));
+        if row.open() && !row.has_agent_reply() {
+            fold.begin_past_wait(row);
+        } else {
+            row.service.first_wait = Some(fold.past_wait(row, *first_reply_at_ms));
+        }
+        // The rest of an open conversation is measured like that of any other in the state.
+        if !row.open() {
+            fold.past_work(row);
+            fold.tally(None, Some(row));
+        }
     }
     let mut events = fold.told;
     events.extend(report.rows.iter().map(|(key, metrics)| Event::ReportClosed {

@@ -224,9 +224,27 @@ impl ReportFold<'_> {
         }
     }
 
+    /// Counts the arrival of an imported conversation whose customer is still waiting for a first reply.
+    pub(super) fn begin_past_wait(&mut self, row: &mut Conversation) {
+        let at_ms = row.started_at_ms;
+        for scope in [RowScope::Queue(row.queue), RowScope::Customers] {
+            self.book_wait(scope, row, at_ms, |sum| sum.visits.arrived += 1);
+        }
+        row.update_waits(|waits| *waits = PackedWaits::Since(WaitMark { at_ms, rested_ms: 0 }));
+    }
+
     /// Starts measuring the wait for a first reply if the conversation has just entered a queue or moved to a different
     /// one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
+        // An imported conversation has been counted at its original time.
+        if before.is_none()
+            && self
+                .events
+                .iter()
+                .any(|event| matches!(event, Event::ImportedOpen { .. }))
+        {
+            return;
+        }
         // Counting an outbound call as answered at once would inflate the service level.
         if before.is_none() && row.is_outbound_call() && row.owner().is_some() {
             return;

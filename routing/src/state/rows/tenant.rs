@@ -60,6 +60,7 @@ pub(crate) struct TenantRows {
     pub agents: ChunkedMap<AgentId, Agent>,
     pub streams: ChunkedMap<AgentId, AgentStream>,
     pub windows: ChunkedMap<WindowKey, Window>,
+    pub request_results: crate::state::request_results::RequestResults,
     pub queues: BTreeMap<QueueId, Arc<Queue>>,
     pub skills: Arc<BTreeMap<SkillName, String>>,
     pub rules: Arc<Rules>,

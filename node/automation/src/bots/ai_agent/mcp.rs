@@ -5,6 +5,7 @@ mod transport;
 use std::time::Duration;
 
 use engine::AppState;
+use engine::service::reads::load_oauth;
 use policy::resources::{AiToolParameter, McpServer, Secret};
 use rmcp::model::{CallToolRequestParams, ProtocolVersion};
 use rmcp::service::{
@@ -12,6 +13,7 @@ use rmcp::service::{
 };
 use rmcp::transport::streamable_http_client::{StreamableHttpClientTransport, StreamableHttpClientTransportConfig};
 use routing::ids::TenantId;
+use runtime::http_client::TokenSource;
 use runtime::template_secrets::check_destination;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -43,19 +45,19 @@ pub(super) struct McpToolOffer {
 /// A connection to an MCP server. Dropping it ends the session.
 pub(super) struct Session {
     service: RunningService<RoleClient, ()>,
-    key: Option<Secret>,
+    key: Option<String>,
 }
 
 /// Removes the bearer token from text that a server wrote.
-fn scrub(key: Option<&Secret>, text: String) -> String {
+fn scrub(key: Option<&str>, text: String) -> String {
     match key {
-        Some(key) if key.value.len() >= 4 => text.replace(&key.value, "[redacted]"),
+        Some(key) if key.len() >= 4 => text.replace(key, "[redacted]"),
         _ => text,
     }
 }
 
 /// Returns an error's message without the Rust type names that rmcp puts before a transport error.
-fn describe(key: Option<&Secret>, error: impl ToString) -> String {
+fn describe(key: Option<&str>, error: impl ToString) -> String {
     let text = scrub(key, error.to_string());
     let cause = text.rsplit("Client error: ").next().unwrap_or_default();
     clip(cause.split(", when send").next().unwrap_or_default(), 300)
@@ -66,15 +68,36 @@ impl Session {
     pub(super) async fn open(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, String> {
         let server: Option<McpServer> = state.resource(tenant, name).await.map_err(|problem| problem.detail)?;
         let server = server.ok_or_else(|| format!("the MCP server `{name}` was not found"))?;
+        let oauth = load_oauth(state, tenant, server.oauth.as_ref()).await;
+        if let Some(oauth) = oauth.map_err(|problem| problem.detail)? {
+            return Self::connect_with_oauth(state, &server.url, &oauth).await;
+        }
         let key: Option<Secret> = match &server.key {
             Some(key) => state.resource(tenant, key).await.map_err(|problem| problem.detail)?,
             None => None,
         };
-        let mut config =
-            StreamableHttpClientTransportConfig::with_uri(server.url.as_str()).reinit_on_expired_session(false);
         if let Some(key) = &key {
             check_destination(key, &server.url)?;
-            config = config.auth_header(key.value.clone());
+        }
+        Self::connect(state, &server.url, key.map(|key| key.value)).await
+    }
+
+    /// Connects with the cached access token, and again with a new one if the server refuses it.
+    async fn connect_with_oauth(state: &AppState, url: &str, oauth: &TokenSource) -> Result<Self, String> {
+        let token = oauth.token_for(url).await.map_err(|error| error.to_string())?;
+        let session = Self::connect(state, url, Some(token.clone())).await;
+        let is_refused = matches!(&session, Err(error) if error.contains("HTTP 401"));
+        if !is_refused || !oauth.discard(&token).await {
+            return session;
+        }
+        let token = oauth.token_for(url).await.map_err(|error| error.to_string())?;
+        Self::connect(state, url, Some(token)).await
+    }
+
+    async fn connect(state: &AppState, url: &str, key: Option<String>) -> Result<Self, String> {
+        let mut config = StreamableHttpClientTransportConfig::with_uri(url).reinit_on_expired_session(false);
+        if let Some(key) = &key {
+            config = config.auth_header(key.clone());
         }
         let transport = StreamableHttpClientTransport::with_client(GuardedClient(state.egress.clone()), config);
         let lifecycle = ClientLifecycleMode::Auto {
@@ -85,8 +108,8 @@ impl Session {
         let service = service.map_err(|_| "the MCP server did not respond")?;
         let service = service.map_err(|error| match error {
             // This variant's message omits both causes.
-            ClientInitializeError::LegacyFallbackFailed { fallback, .. } => describe(key.as_ref(), fallback),
-            other => describe(key.as_ref(), other),
+            ClientInitializeError::LegacyFallbackFailed { fallback, .. } => describe(key.as_deref(), fallback),
+            other => describe(key.as_deref(), other),
         })?;
         Ok(Self { service, key })
     }
@@ -94,8 +117,8 @@ impl Session {
     pub(super) async fn tools(&self) -> Result<Vec<McpToolOffer>, String> {
         let listed = timeout(TIMEOUT, self.service.peer().list_all_tools_with_max_pages(PAGES_MAX)).await;
         let listed = listed.map_err(|_| "the MCP server did not respond")?;
-        let listed = listed.map_err(|error| describe(self.key.as_ref(), error))?;
-        let text = scrub(self.key.as_ref(), json!(listed.items).to_string());
+        let listed = listed.map_err(|error| describe(self.key.as_deref(), error))?;
+        let text = scrub(self.key.as_deref(), json!(listed.items).to_string());
         let tools: Vec<Value> = serde_json::from_str(&text).map_err(|error| error.to_string())?;
         Ok(tools.iter().map(offer).collect())
     }
@@ -117,14 +140,14 @@ impl Session {
         };
         let result = match self.service.peer().call_tool(request).await {
             Ok(result) => json!(result),
-            Err(error) => return (AiCallStatus::Unknown, json!(describe(self.key.as_ref(), error))),
+            Err(error) => return (AiCallStatus::Unknown, json!(describe(self.key.as_deref(), error))),
         };
         let blocks = result["content"].as_array().into_iter().flatten();
         let text = match result.get("structuredContent") {
             Some(structured) => structured.to_string(),
             None => Vec::from_iter(blocks.filter_map(|block| block["text"].as_str())).join("\n"),
         };
-        let text = scrub(self.key.as_ref(), text);
+        let text = scrub(self.key.as_deref(), text);
         let status = match result["isError"].as_bool() {
             Some(true) => AiCallStatus::Rejected,
             _ => AiCallStatus::Succeeded,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::service::reads::load_secrets;
+use engine::service::reads::{load_oauth, load_secrets};
 use engine::{AppState, query};
 use policy::resources::{
     AiParameterType, AiTool, AiToolHttp, AiToolParameter, Integration, Redactor, Resource, id_of, over,
@@ -191,7 +191,10 @@ impl Tool {
             let session = Session::open(state, tenant, &mcp.server).await?;
             return Ok(session.call(&mcp.tool, arguments, idempotency_key).await);
         }
-        if let Some(Integration { lookup, secrets, .. }) = &self.integration {
+        if let Some(Integration {
+            lookup, secrets, oauth, ..
+        }) = &self.integration
+        {
             let http = AiToolHttp {
                 method: None,
                 url: lookup.url.clone(),
@@ -199,6 +202,7 @@ impl Tool {
                 body: lookup.body.clone(),
                 encoding: lookup.encoding,
                 secrets: secrets.clone(),
+                oauth: oauth.clone(),
                 result: Some(lookup.cards.clone()),
             };
             let (status, mut cards) = send_http(state, tenant, &http, ("customer", &self.customer)).await?;
@@ -244,12 +248,14 @@ async fn send_http(
     let loaded = load_secrets(state, tenant, http.secrets.values().map(String::as_str)).await;
     let loaded = loaded.map_err(|problem| problem.detail)?;
     let secrets = TemplateSecrets::new(&http.secrets, |name| loaded.get(name).cloned());
+    let oauth = load_oauth(state, tenant, http.oauth.as_ref()).await;
     let request = Request::new(
         (&http.url, http.body.as_ref()),
         &http.headers,
         http.encoding,
         &[input.0, "secrets"],
     )?
+    .with_oauth(oauth.map_err(|problem| problem.detail)?)
     .with_method(http.method.as_deref().and_then(|method| method.parse().ok()));
     let variables = [input, ("secrets", secrets.placeholders())];
     check_headers(&http.headers, &variables)?;

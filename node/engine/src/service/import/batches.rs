@@ -2,20 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use routing::channels::EMAIL;
-use routing::command::{ImportSummary, ImportedConversation, ImportedEntry, Value};
-use routing::contacts::ContactUpdate;
-use routing::ids::Channel;
-use routing::limits::{ADDRESS_MAX_BYTES, IMPORT_BATCH_MAX};
-use routing::verification::VerificationSource;
+use routing::command::{ImportedConversation, ImportedEntry};
+use routing::event::EntryKind;
+use routing::limits::IMPORT_BATCH_MAX;
 
-use crate::service::addresses::normalize_email;
+use super::matching::keep_new;
 
 /// The size at which a command is full. It is half of the log's limit, because redaction can lengthen text. It also
 /// bounds the time for which a command delays live traffic.
-const BATCH_BYTES: usize = cluster::limits::COMMAND_MAX_BYTES / 2;
+pub(super) const BATCH_BYTES: usize = cluster::limits::COMMAND_MAX_BYTES / 2;
 /// An upper bound for the size of an entry without its body, in bytes.
-const ENTRY_OVERHEAD_BYTES: usize = 96;
+const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The content of one command.
 #[derive(Default)]
@@ -42,7 +39,10 @@ impl Batches {
         stored: usize,
         fields: &mut BTreeSet<String>,
     ) {
-        let summary = whole.summary.clone().map(|summary| with_new_fields(summary, fields));
+        let mut summary = whole.summary.clone();
+        if let Some(summary) = &mut summary {
+            keep_new(&mut summary.contact, fields);
+        }
         let summary_bytes = cluster::codec::encode(&summary).len();
         let empty = |last_seq, last_seq_for_customer| ImportedConversation {
             id: whole.id,
@@ -60,7 +60,7 @@ impl Batches {
                 self.push(line, full, std::mem::take(&mut bytes), std::mem::take(&mut is_first));
             }
             seq += 1;
-            if !matches!(entry, ImportedEntry::Note { .. }) {
+            if EntryKind::from(entry.clone()).for_customer() {
                 seq_for_customer = seq;
             }
             if position < stored {
@@ -98,31 +98,7 @@ fn entry_bytes(entry: &ImportedEntry) -> usize {
         ImportedEntry::Message { body, .. } | ImportedEntry::Note { body, .. } => {
             ENTRY_OVERHEAD_BYTES + body.media_type.len() + body.text.len()
         }
+        ImportedEntry::File { name, media_type, .. } => ENTRY_OVERHEAD_BYTES + name.len() + media_type.len(),
         ImportedEntry::Joined(_) => ENTRY_OVERHEAD_BYTES,
     }
-}
-
-/// Drops the contact's fields that are in `known`. A new `email` also becomes an address, so that the customer's next
-/// email finds this contact.
-fn with_new_fields(mut summary: ImportSummary, known: &mut BTreeSet<String>) -> ImportSummary {
-    let Some(ContactUpdate::Fields(mut fields)) = summary.contact.pop() else {
-        return summary;
-    };
-    fields.retain(|name, _| known.insert(name.clone()));
-    if let Some(Some(Value::Text(address))) = fields.get(EMAIL)
-        && address.contains('@')
-        && !summary.customer.is_visitor()
-    {
-        let address = Some(normalize_email(address.clone())).filter(|address| address.len() <= ADDRESS_MAX_BYTES);
-        summary.contact.extend(address.map(|address| ContactUpdate::Address {
-            channel: Channel(EMAIL.to_owned()),
-            address,
-            theirs: true,
-            source: VerificationSource::Api,
-        }));
-    }
-    if !fields.is_empty() {
-        summary.contact.push(ContactUpdate::Fields(fields));
-    }
-    summary
 }

@@ -10,7 +10,7 @@ use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
-use super::{answered, line, report, rig, secret, set, upload};
+use super::{answered, leg, line, report, rig, secret, set, upload};
 use crate::audio_retention::delete_due;
 use crate::transcription::run_due;
 use crate::transcription::voice_messages::Scanner;
@@ -83,6 +83,27 @@ async fn transcribe(rig: &TestNode) -> usize {
 }
 
 #[tokio::test]
+async fn text_reply_to_a_call_or_voicemail_is_refused() {
+    let (rig, _) = audio_rig().await;
+    let (call, turn) = answered(&rig).await;
+    // The first report accepts the offer, and the next one records the answer.
+    leg(&rig, &call, turn, "up").await;
+    let voicemail = leave_voicemail(&rig, json!({"call": "2"})).await;
+    let body = json!({"body": {"text": "Hello"}});
+    for (id, token) in [
+        (&call, agent("aiko")),
+        (&call, supervisor()),
+        (&voicemail, supervisor()),
+    ] {
+        let path = format!("/v1/conversations/{id}");
+        let reply = rig.post(&format!("{path}/messages"), &token, body.clone()).await;
+        assert_eq!(reply.problem(), (409, "wrong_state"));
+        rig.post(&format!("{path}/notes"), &token, body.clone()).await.ok();
+    }
+    assert_eq!(entries(&rig, &call, "message").await.len(), 1, "the answer is recorded");
+}
+
+#[tokio::test]
 async fn every_step_of_a_voicemail_can_be_repeated() {
     let (rig, _) = audio_rig().await;
     let mut call = json!({"call": "1", "from": "09011110001", "caller": "up"});
@@ -116,6 +137,11 @@ async fn every_step_of_a_voicemail_can_be_repeated() {
     assert_eq!(upload(&rig, "other", &ids[0]).await.status, 404);
 
     let path = format!("/v1/conversations/{}/entries", ids[0]);
+    let transcript = format!("{path}/{}/redact", entries(&rig, &ids[0], "note").await[0]["seq"]);
+    rig.post(&transcript, &supervisor(), json!({"substrings": [" "]}))
+        .await
+        .ok();
+    assert!(rig.get(&path, &supervisor()).await.ok().to_string().contains("teapot"));
     rig.post(&format!("{path}/{}/redact", files[0]["seq"]), &supervisor(), json!({}))
         .await
         .ok();

@@ -1,5 +1,14 @@
 import { t } from "@/i18n";
-import { Excerpt, editPath, Hint, type Item, ResourcePage, SecretField, useResourceList } from "@/settings/kit";
+import {
+  Excerpt,
+  editPath,
+  Hint,
+  type Item,
+  OAuthClientFields,
+  ResourcePage,
+  SecretField,
+  useResourceList,
+} from "@/settings/kit";
 import { Banner, Button, Card, LinkButton, SkeletonRows, TextField } from "@/ui";
 import styles from "../Ai.module.css";
 import { useMcpTools } from "./queries";
@@ -73,7 +82,8 @@ export function McpServersPage() {
             placeholder="https://shop.example/mcp"
             {...form.text("url")}
           />
-          <SecretField label={t("ai.bearer")} {...form.field("key")} />
+          {!form.value.oauth && <SecretField label={t("ai.bearer")} {...form.field("key")} />}
+          <OAuthClientFields form={form.at("oauth")} onEnable={() => form.patch({ key: undefined })} />
         </Card>
       )}
     </ResourcePage>

@@ -1,7 +1,15 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
 import { t } from "@/i18n";
-import { Advanced, FieldRow, ResourceField, SchemaForm, type Scope, SecretField } from "@/settings/kit";
+import {
+  Advanced,
+  FieldRow,
+  OAuthClientFields,
+  ResourceField,
+  SchemaForm,
+  type Scope,
+  SecretField,
+} from "@/settings/kit";
 import { Card, Radio, RadioGroup, Select, TextField } from "@/ui";
 import { type Tool, toolFromOffer, useMcpTools } from "./queries";
 import { toExpression, toTemplate } from "./urlTemplate";
@@ -64,8 +72,11 @@ function HttpFields({ form }: { form: Scope<Tool> }) {
           value={method}
           onChange={setMethod}
         />
-        <SecretField label={t("ai.bearer")} isDisabled={!form.canEdit} value={secrets.token} onChange={setToken} />
+        {!http.value.oauth && (
+          <SecretField label={t("ai.bearer")} isDisabled={!form.canEdit} value={secrets.token} onChange={setToken} />
+        )}
       </FieldRow>
+      <OAuthClientFields form={http.at("oauth")} onEnable={() => setToken(undefined)} />
       <Advanced isLazy={!http.errors.length} title={t("ai.http.advanced")}>
         <SchemaForm schema="AiToolHttp" form={http} only={["headers", "body", "encoding", "secrets"]} />
         <TextField

@@ -174,7 +174,7 @@ function finish({ id, draft, start, conversation }: OutgoingEmail): void {
 async function deliver(id: number, signal: AbortSignal): Promise<boolean> {
   for (let before = readOutgoing(id); before; before = readOutgoing(id)) {
     const error: unknown = await attempt(before, signal).catch((thrown) => thrown);
-    const isRepeat = error instanceof ApiError && error.code === "key_reused" && readOutgoing(id)?.posted;
+    const isRepeat = error instanceof ApiError && error.code === "idempotency_key_reused" && readOutgoing(id)?.posted;
     const isSent = !error || isRepeat || (!isTemporary(error) && (await isStored(before)));
     const email = readOutgoing(id);
     if (!email) break;

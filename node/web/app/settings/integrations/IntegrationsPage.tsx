@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
 import { t } from "@/i18n";
 import { Card, Checkbox, TextField, type TextFieldProps } from "@/ui";
-import { Advanced, type EditorProps, FieldRow, ResourcePage, SchemaForm, type Scope } from "../kit";
+import { Advanced, type EditorProps, FieldRow, OAuthClientFields, ResourcePage, SchemaForm, type Scope } from "../kit";
 import styles from "../policy/Policy.module.css";
 import { missingSecrets } from "../templates";
 import { LookupTest } from "./LookupTest";
@@ -100,11 +100,18 @@ function LookupFields({ lookup }: { lookup: Lookup }) {
 function IntegrationFields({ form, nameField }: EditorProps<"integration">) {
   const lookup = form.at("lookup");
   const notes = form.at("notes");
+  function removeExampleToken() {
+    if (form.value.secrets?.token !== "") return;
+    form.at("secrets").at("token").set(undefined);
+    lookup.at("headers").at("authorization").set(undefined);
+    if (notes.value) notes.at("headers").at("authorization").set(undefined);
+  }
   return (
     <>
       <Card>
         {nameField}
         <SchemaForm schema="Integration" form={form} only={["secrets"]} />
+        <OAuthClientFields form={form.at("oauth")} onEnable={removeExampleToken} />
       </Card>
       <Card title={t("outbound.lookup")} description={t("outbound.lookup.hint")}>
         <LookupFields lookup={lookup} />

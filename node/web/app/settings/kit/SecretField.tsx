@@ -14,11 +14,13 @@ export const SecretsContext = createContext<StagedSecrets>(new Map());
 /** Returns 256 random bits in the format of Standard Webhooks. */
 export const generateSecret = () => `whsec_${btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))))}`;
 
+type SecretFieldProps = ControlProps<string> & { generate?: boolean | (() => string); isRequired?: boolean };
+
 /**
  * Edits a reference to a secret, inside a `ResourceEditor`. The user picks a stored secret, or types a value that is
  * stored as a new one along with the resource. Stored secrets are never overwritten, because others may share them.
  */
-export function SecretField({ generate, ...props }: ControlProps<string> & { generate?: boolean | (() => string) }) {
+export function SecretField({ generate, isRequired, ...props }: SecretFieldProps) {
   const { label, value, onChange, isDisabled } = props;
   const staged = use(SecretsContext);
   const stored = useResourceList("secret").data ?? [];
@@ -42,6 +44,7 @@ export function SecretField({ generate, ...props }: ControlProps<string> & { gen
           autoComplete="new-password"
           placeholder={storedName ? t("settings.secret.stored", { name: storedName }) : props.placeholder}
           isDisabled={isDisabled}
+          isRequired={isRequired && !storedName}
           className={styles.grow}
           action={isRevealed && <CopyButton text={typed.value} />}
           value={typed?.value ?? ""}

@@ -30,7 +30,6 @@ const ACTIONS = {
 
 const inQueues = { queue: ({ queues }: { queues?: string[] | null }) => queues };
 const oneSecret = { secret: ({ secret }: { secret?: Name }) => secret };
-const secretMap = { secret: ({ secrets = {} }: { secrets?: Record<string, string> }) => Object.values(secrets) };
 
 /** By the kind that refers, and then by the kind that it refers to. */
 const REFERENCES = {
@@ -38,7 +37,7 @@ const REFERENCES = {
   ai_tool: {
     integration: (it) => it.integration,
     mcp_server: (it) => it.mcp?.server,
-    secret: (it) => Object.values(it.http?.secrets ?? {}),
+    secret: (it) => [...Object.values(it.http?.secrets ?? {}), it.http?.oauth?.client_secret],
   },
   assistant: { llm_provider: (it) => it.llm_provider, tag: (it) => it.tags },
   automation_rule: {
@@ -71,7 +70,10 @@ const REFERENCES = {
   },
   disposition: inQueues,
   flow: {
-    ...secretMap,
+    secret: (it) => [
+      ...Object.values(it.secrets ?? {}),
+      ...it.steps.map((step) => step.http_request?.oauth?.client_secret),
+    ],
     channel: (it) => it.steps.map((step) => step.send_message?.account),
     queue: (it) =>
       it.steps.map(
@@ -79,10 +81,10 @@ const REFERENCES = {
       ),
   },
   help_center: { widget: (it) => it.widget },
-  integration: secretMap,
+  integration: { secret: (it) => [...Object.values(it.secrets ?? {}), it.oauth?.client_secret] },
   llm_provider: { secret: (it) => it.key },
   macro: ACTIONS,
-  mcp_server: { secret: (it) => it.key },
+  mcp_server: { secret: (it) => [it.key, it.oauth?.client_secret] },
   report_schedule: { channel: (it) => it.mailbox, queue: (it) => it.queue, team: (it) => it.team },
   retention_rule: inQueues,
   sampling_rule: { scorecard: (it) => it.scorecard },
@@ -96,7 +98,9 @@ const REFERENCES = {
     llm_provider: (it) => [it.transcribe_with, it.speak_with],
     queue: (it) => [it.voicemail?.queue, ...(it.outbound?.queues ?? []).map(({ queue }) => queue)],
   },
-  webhook: { secret: (it) => it.secrets },
+  webhook: {
+    secret: (it) => [...it.secrets, ...(it.headers ?? []).map(({ secret }) => secret), it.oauth?.client_secret],
+  },
   webrtc: oneSecret,
   widget: {
     channel: (it) => it.push_channel,

@@ -12,6 +12,7 @@ export * from "./LocalAddressNotice";
 export * from "./LocalizedField";
 export * from "./layout";
 export * from "./location";
+export * from "./OAuthClientFields";
 export * from "./permissions";
 export * from "./ResourceEditor";
 export * from "./ResourcePage";

@@ -2,6 +2,7 @@ import { ApiError } from "@/data";
 import { t } from "@/i18n";
 import { changeResources, fetchResourceList, type ResourceChange } from "./resources";
 import type { StagedSecrets } from "./SecretField";
+import { requiredHosts } from "./secretHosts";
 import { isConflict } from "./useForm";
 import { isRecord, uniqueName } from "./values";
 
@@ -26,7 +27,8 @@ export async function saveResource(change: ResourceChange, staged: StagedSecrets
     const taken = [...stored, ...secrets].map(({ name }) => name);
     const name = uniqueName(`${change.name} ${secret.label}`, taken);
     // Rotating a secret must not lift the limit on where it may be sent.
-    const hosts = stored.find(({ name }) => name === secret.replaces)?.resource.hosts;
+    const hosts =
+      requiredHosts(change.resource, pointer) ?? stored.find(({ name }) => name === secret.replaces)?.resource.hosts;
     secrets.push({ kind: "secret", name, resource: { value: secret.value, hosts }, expected_version: 0 });
     secretPointers.push(pointer);
     return name;
@@ -43,6 +45,7 @@ export async function saveResource(change: ResourceChange, staged: StagedSecrets
     for (const problem of error.errors) {
       const [, index, rest = ""] = /^\/changes\/(\d+)(.*)/.exec(problem.pointer) ?? [];
       problem.pointer = secretPointers[Number(index) - 1] ?? rest;
+      if (error.code === "secret_host_mismatch") problem.detail = t("settings.secret.otherHost");
     }
     throw error;
   }

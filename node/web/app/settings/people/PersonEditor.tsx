@@ -29,7 +29,7 @@ import { changesPerson, undoOf } from "./history";
 import { PersonStatus } from "./PersonLabel";
 import { PublicProfileCard } from "./PublicProfileCard";
 import { AGENT, type AgentSettings, isBot, type Person, personPath } from "./queries";
-import { CapacityFields, DEFAULT_CAPACITY, SkillFields } from "./RoutingFields";
+import { CapacityFields, DEFAULT_CAPACITY, MembershipFields, SkillFields } from "./RoutingFields";
 
 const NEW_AGENT: AgentSettings = { name: "", capacity: DEFAULT_CAPACITY };
 const hasCode = (error: unknown, ...codes: string[]) => error instanceof ApiError && codes.includes(error.code);
@@ -213,10 +213,11 @@ export function PersonEditor({ person }: { person?: Person }) {
           <CapacityFields form={form} />
         </Card>
         <Advanced>
+          <MembershipFields form={form} />
           <SchemaForm
             schema="AgentBody"
             form={form}
-            omit={["name", "role", "teams", "queues", "skills", "can_self_assign"]}
+            omit={["name", "role", "teams", "queues", "memberships", "skills", "can_self_assign"]}
           />
         </Advanced>
       </SettingsForm>

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useCan } from "@/data";
+import { api, keys, unwrap, useCan, useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { ChoicesField, FieldRow, Hint, NumberField, type Scope } from "@/settings/kit";
 import { Checkbox } from "@/ui";
@@ -58,6 +58,37 @@ export function CapacityFields({ form }: { form: Scope<AgentSettings> }) {
       >
         {t("people.capacity.calls")}
       </Checkbox>
+    </>
+  );
+}
+
+const MEMBERSHIP_FIELDS = [
+  { key: "tier", min: 0, max: 7 },
+  { key: "position", min: 0, max: 65_535 },
+  { key: "weight", min: 1, max: 65_535 },
+] as const;
+
+/** The agent's tier, position and weight in each of their queues. Each one defaults to its minimum. */
+export function MembershipFields({ form }: { form: Scope<AgentSettings> }) {
+  const queues = useDirectory().data?.queues.filter(({ queue }) => form.value.queues?.includes(queue));
+  if (!queues?.length) return null;
+  return (
+    <>
+      <Hint>{t("people.membership.hint")}</Hint>
+      {queues.map(({ queue, name }) => (
+        <FieldRow key={queue}>
+          {MEMBERSHIP_FIELDS.map(({ key, min, max }) => (
+            <NumberField
+              key={key}
+              label={t(`people.membership.${key}`, { queue: name })}
+              placeholder={String(min)}
+              min={min}
+              max={max}
+              {...form.at("memberships").at(queue).field(key)}
+            />
+          ))}
+        </FieldRow>
+      ))}
     </>
   );
 }

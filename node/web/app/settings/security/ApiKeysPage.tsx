@@ -7,6 +7,7 @@ import { api, keys, unwrap, useCan } from "@/data";
 import { t } from "@/i18n";
 import {
   ChoicesField,
+  CopyField,
   Excerpt,
   FieldRow,
   ItemTable,
@@ -33,6 +34,7 @@ import {
 } from "@/ui";
 import { PermissionsField, permissionLabel } from "../people/access";
 import { AuditHistory } from "../privacy/AuditHistory";
+import { RevealDialog } from "./RevealDialog";
 import { SigningKeys } from "./SigningKeys";
 import { useSecretDialog } from "./useSecretDialog";
 
@@ -128,6 +130,20 @@ function RotateDialog({ apiKey: { id, name }, onIssued, onClose }: KeyDialogProp
   );
 }
 
+function ConnectionDialog({ apiKey, onClose }: { apiKey: ApiKey; onClose: () => void }) {
+  return (
+    <RevealDialog title={t("security.key.connect")} onClose={onClose}>
+      <CopyField label={t("schema.token_url")} value={`${location.origin}/oauth/token`} />
+      <CopyField label={t("schema.client_id")} value={apiKey.id} description={t("security.key.clientId.hint")} />
+      <CopyField
+        label={t("security.key.mcp")}
+        value={`${location.origin}/mcp`}
+        description={t("security.key.mcp.hint")}
+      />
+    </RevealDialog>
+  );
+}
+
 function Expiry({ apiKey }: { apiKey: ApiKey }) {
   if (hasExpired(apiKey)) return <Badge tone="danger">{t("security.expired")}</Badge>;
   return apiKey.expires_at_ms ? formatDate(apiKey.expires_at_ms) : t("security.never");
@@ -141,6 +157,7 @@ export function ApiKeysPage() {
     staleTime: 0,
   });
   const [editing, setEditing] = useState<ApiKey | "new">();
+  const [connecting, setConnecting] = useState<ApiKey>();
   const [dialog, run] = useAction();
   const [secretDialog, showSecret] = useSecretDialog(t("security.key"));
   const dialogProps: KeyDialogProps = {
@@ -163,6 +180,7 @@ export function ApiKeysPage() {
     <MenuTrigger>
       <IconButton icon={Ellipsis} label={t("security.key.actions", { name: key.name })} />
       <Menu placement="bottom end">
+        {!hasExpired(key) && <MenuItem onAction={() => setConnecting(key)}>{t("security.key.connect")}</MenuItem>}
         {!hasExpired(key) && <MenuItem onAction={() => setEditing(key)}>{t("security.rotate")}</MenuItem>}
         <MenuItem isDanger onAction={() => revoke(key)}>
           {t("security.revoke")}
@@ -226,6 +244,7 @@ export function ApiKeysPage() {
       ) : (
         editing && <RotateDialog {...dialogProps} apiKey={editing} />
       )}
+      {connecting && <ConnectionDialog apiKey={connecting} onClose={() => setConnecting(undefined)} />}
       {!editing && secretDialog}
       {dialog}
     </SettingsPage>

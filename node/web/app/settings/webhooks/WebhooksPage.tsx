@@ -1,9 +1,19 @@
 import { t } from "@/i18n";
 import { Card, Checkbox, TextField } from "@/ui";
 import { DeliveryBadge, DeliveryCard } from "../delivery/Delivery";
-import { Advanced, type EditorProps, Excerpt, FieldRow, NumberField, ResourcePage, SecretField } from "../kit";
+import {
+  Advanced,
+  type EditorProps,
+  Excerpt,
+  FieldRow,
+  NumberField,
+  OAuthClientFields,
+  ResourcePage,
+  SecretField,
+} from "../kit";
 import { Deliveries } from "./Deliveries";
 import { EventPicker, modeOf } from "./EventPicker";
+import { HeaderFields } from "./HeaderFields";
 
 function WebhookFields({ form, nameField, saved }: EditorProps<"webhook">) {
   const secrets = form.at("secrets");
@@ -33,6 +43,10 @@ function WebhookFields({ form, nameField, saved }: EditorProps<"webhook">) {
       </Card>
       <Card title={t("outbound.events")}>
         <EventPicker {...form.field("types")} />
+      </Card>
+      <Card title={t("outbound.headers")} description={t("outbound.headers.hint")}>
+        <HeaderFields form={form.at("headers")} />
+        <OAuthClientFields form={form.at("oauth")} />
       </Card>
       <Advanced defaultOpen={Boolean(second)}>
         <SecretField

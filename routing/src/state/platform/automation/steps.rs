@@ -214,6 +214,7 @@ fn admit_message(
 
 fn reply(d: &mut Draft<'_>, id: ConversationId, body: &Body) -> Result<(), Rejection> {
     validate::body(body)?;
+    message::check_deliverable(d, id)?;
     message::post_system_message(d, id, body.clone())
 }
 

@@ -136,7 +136,7 @@ const renderItem = (props: FieldProps): ReactNode =>
   props.schema.properties ? <ObjectFields {...props} /> : <SchemaField {...props} />;
 
 function SchemaField(props: FieldProps): ReactNode {
-  const { schema, scope, id, label, description, isRequired } = props;
+  const { schema, scope, label, description, isRequired } = props;
   const components = use(ComponentsContext);
   const itemSchema = schema.items || schema.additionalProperties;
   const item =
@@ -150,17 +150,11 @@ function SchemaField(props: FieldProps): ReactNode {
     const Editor = schema.type === "array" ? ListEditor : MapEditor;
     return <Editor {...props} item={item} renderItem={renderItem} />;
   }
-  if (!schema.properties && !schema.prefixItems) return <JsonField {...props} />;
+  if (!schema.properties) return <JsonField {...props} />;
 
-  // A tuple is edited like an object whose keys are its indexes.
-  const tuple = schema.prefixItems && {
-    name: id,
-    properties: Object.fromEntries(schema.prefixItems.entries()),
-    required: Object.keys(schema.prefixItems),
-  };
   const fields = (
     <div className={styles.nested}>
-      <ObjectFields schema={tuple ?? schema} scope={scope} />
+      <ObjectFields schema={schema} scope={scope} />
     </div>
   );
   if (isRequired) return <Fieldset {...props}>{fields}</Fieldset>;

@@ -21,7 +21,8 @@ interface SchemaFormProps<Value> {
 export function SchemaForm<Value>({ schema, form, omit, only }: SchemaFormProps<Value>) {
   const query = useQuery({
     queryKey: ["openapi-components"],
-    queryFn: async (): Promise<Components> => (await (await apiFetch("/openapi.json")).json()).components.schemas,
+    queryFn: async (): Promise<Components> =>
+      (await (await apiFetch("/openapi.json?strict=true")).json()).components.schemas,
     staleTime: Number.POSITIVE_INFINITY,
     gcTime: Number.POSITIVE_INFINITY,
   });

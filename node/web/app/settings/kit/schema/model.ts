@@ -17,8 +17,7 @@ export interface Schema {
   properties?: Record<string, Schema>;
   required?: string[];
   additionalProperties?: Schema | boolean;
-  items?: Schema | false;
-  prefixItems?: Schema[];
+  items?: Schema;
   minimum?: number;
   maximum?: number;
   maxItems?: number;
@@ -59,7 +58,7 @@ export function blank(source: Schema, components: Components): unknown {
         (schema.required ?? []).map((key) => [key, blank(schema.properties?.[key] ?? {}, components)]),
       );
     case "array":
-      return schema.prefixItems?.map((item) => blank(item, components)) ?? [];
+      return [];
     case "boolean":
       return false;
     case "integer":

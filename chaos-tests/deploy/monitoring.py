@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""Validates the chart's Prometheus Operator resources, and runs the alert tests on the rules that the chart limits to one release."""
+
+import tempfile
+from pathlib import Path
+
+import yaml
+from chart import render
+from cloudcoil.models.prometheus_operator import v1
+from common import ROOT, run
+
+
+def validate(resource):
+    parsed = getattr(v1, resource["kind"]).model_validate(resource)
+    # The models drop unknown fields, as the API server would.
+    assert parsed.model_dump(mode="json", by_alias=True, exclude_unset=True) == resource, f"{resource['kind']} has unknown fields"
+
+
+def target_labels(monitor, resources):
+    """Returns the labels by which Prometheus tells this release's targets from others."""
+    spec = monitor["spec"]
+    selector = spec["selector"]["matchLabels"].items()
+    (service,) = (one for one in resources if one["kind"] == "Service" and selector <= one["metadata"]["labels"].items())
+    (endpoint,) = spec["endpoints"]
+    assert endpoint["port"] in [port["name"] for port in service["spec"]["ports"]]
+    assert service["metadata"]["labels"][spec["jobLabel"]] == "kaiwa"
+    constants = {rule["targetLabel"]: rule["replacement"] for rule in endpoint["relabelings"] if "replacement" in rule}
+    return {"namespace": service["metadata"]["namespace"], **constants}
+
+
+def with_labels(series, labels):
+    name, _, rest = series["series"].partition("{")
+    pairs = [f'{key}="{value}"' for key, value in labels.items()] + [rest.removesuffix("}")]
+    return series | {"series": f"{name}{{{','.join(filter(None, pairs))}}}"}
+
+
+def alert_tests(labels):
+    """Returns the alert tests, with each series repeated by another release that must not affect the result."""
+    tests = yaml.safe_load((ROOT / "ops/prometheus/alerts.test.yml").read_text())
+    for test in tests["tests"]:
+        releases = [labels, labels | {"helm_release": "other"}]
+        test["input_series"] = [with_labels(series, release) for series in test["input_series"] for release in releases]
+        for case in test["alert_rule_test"]:
+            for alert in case.get("exp_alerts", []):
+                alert["exp_labels"] |= labels
+    return tests
+
+
+def main():
+    enabled = {"enabled": True, "labels": {"release": "prometheus"}}
+    resources = render({"serviceMonitor": enabled, "prometheusRule": enabled})
+    by_kind = {resource["kind"]: resource for resource in resources}
+    monitor, rules = by_kind["ServiceMonitor"], by_kind["PrometheusRule"]
+    validate(monitor)
+    validate(rules)
+    fewer = str(render({"prometheusRule": {"enabled": True, "disabled": ["KaiwaNodeDown"]}}))
+    assert "KaiwaNodeDown" not in fewer and "KaiwaNodeNotReady" in fewer
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "alerts.yml").write_text(yaml.safe_dump(rules["spec"]))
+        Path(folder, "tests.yml").write_text(yaml.safe_dump(alert_tests(target_labels(monitor, resources))))
+        print(run("promtool", "test", "rules", f"{folder}/tests.yml"))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Generates the typed methods of both SDKs from the OpenAPI description."""

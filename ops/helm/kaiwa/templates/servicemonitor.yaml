@@ -1,0 +1,31 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "kaiwa.fullname" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "kaiwa.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  # The alerts and dashboards expect job="kaiwa".
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels: {{- include "kaiwa.nodeLabels" . | nindent 6 }}
+  endpoints:
+    - port: admin
+      path: /metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      # Some of kaiwa's metrics have their own `service` label.
+      honorLabels: true
+      relabelings:
+        # A pod's IP address changes with each restart.
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_name]
+          targetLabel: instance
+        - action: replace
+          replacement: {{ quote .Release.Name }}
+          targetLabel: helm_release
+{{- end }}

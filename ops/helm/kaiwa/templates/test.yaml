@@ -1,0 +1,24 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ include "kaiwa.fullname" . }}-doctor
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "kaiwa.labels" . | nindent 4 }}
+    app.kubernetes.io/component: doctor
+  annotations:
+    helm.sh/hook: test
+spec:
+  {{- include "kaiwa.pod" . | nindent 2 }}
+  restartPolicy: Never
+  containers:
+    - name: doctor
+      {{- include "kaiwa.container" . | nindent 6 }}
+      args:
+        - doctor
+        - --remote
+        - --admin={{ include "kaiwa.adminUrls" . }}
+      env: {{- include "kaiwa.keyEnv" (list . "admin") | nindent 8 }}
+      resources:
+        requests: { cpu: 10m, memory: 64Mi }
+        limits: { memory: 512Mi }

@@ -496,7 +496,24 @@ impl Testbed {
             words.extend(nodes.iter().map(String::as_str));
             self.world.cluster.kaiwa(id, &words).await?;
         }
+        // The logs continued after the backup, if only to record it in the backup history.
+        for (shard, last_index) in self.backed_up_indexes()? {
+            self.watch.rewind(shard, last_index);
+        }
         Ok(())
+    }
+
+    /// Returns each shard's last log index in the backup, whose files are named `shard-SHARD/INDEX.backup`.
+    fn backed_up_indexes(&self) -> Result<Vec<(u32, u64)>> {
+        let mut found = Vec::new();
+        for directory in std::fs::read_dir(self.backup())?.flatten() {
+            if let Some(shard) = directory.file_name().to_string_lossy().strip_prefix("shard-") {
+                let files = std::fs::read_dir(directory.path())?.flatten();
+                let indexes = files.filter_map(|file| file.file_name().to_str()?.strip_suffix(".backup")?.parse().ok());
+                found.push((shard.parse()?, indexes.max().context("a shard has no backup file")?));
+            }
+        }
+        Ok(found)
     }
 
     /// Returns whether a GET request for `path` on a node's admin API succeeds within one second.

@@ -184,6 +184,11 @@ impl Observations {
         }
     }
 
+    fn rewind(&mut self, shard: u32, last_index: u64) {
+        let known = self.digests.entry(shard).or_default();
+        known.retain(|index, _| *index <= last_index);
+    }
+
     fn scraped(&mut self, target: &Target, scrape: &Scrape) {
         self.scrapes += 1;
         let mib = scrape.sum("process_resident_memory_bytes", "") as u64 >> 20;
@@ -259,6 +264,11 @@ impl Watch {
     /// Discards the recorded Raft term and indexes of a node that was removed or whose disk was replaced.
     pub fn forget(&self, node: u64) {
         self.watched.lock().progress.retain(|(of, _), _| *of != node);
+    }
+
+    /// Discards the digests of a shard after `last_index`, because a restored cluster reuses those log indexes.
+    pub fn rewind(&self, shard: u32, last_index: u64) {
+        self.watched.lock().rewind(shard, last_index);
     }
 
     /// Tells the monitor whether all faults are healed. While `calm` is true, it reports a violation if conversations
@@ -426,6 +436,19 @@ mod tests {
         assert_eq!(watched.digests_compared, 0);
         seen(&mut watched, 3, 1, |shard| shard.digest = "bb".into());
         assert!(watched.no_violation('H').is_err());
+    }
+
+    #[test]
+    fn digests_are_compared_across_a_restore_only_up_to_the_backup() {
+        for (last_index, holds) in [(9, true), (10, false)] {
+            let mut watched = Observations::default();
+            seen(&mut watched, 1, 1, |shard| shard.shard = 0);
+            watched.rewind(0, last_index);
+            seen(&mut watched, 1, 2, |shard| {
+                (shard.shard, shard.digest) = (0, "bb".into())
+            });
+            assert_eq!(watched.no_violation('H').is_ok(), holds);
+        }
     }
 
     #[test]

@@ -111,6 +111,7 @@ RULES = [
     "invalid_csv",
     "is not a valid date; use a date such as",
     "`from` and `to` must span",
+    "`to` must not be before `from`",
     "no queue is named",
     "no campaign is named",
     "the adjustment from",

@@ -132,6 +132,11 @@ RULES = [
     "this report has no such metric",
     "the workload report has no such metric",
     "not a complete iCalendar",
+    "the end must be after the start",
+    "no node is in zone",
+    "there is no tenant shard",
+    "enter the client secret again",
+    "secret_host_mismatch",
     # JSON Schema counts 1.0 as an integer, but the frame protocol does not.
     "the request body is invalid: invalid type: floating point",
 ]

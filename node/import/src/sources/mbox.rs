@@ -126,7 +126,7 @@ impl<'a> Index<'a> {
             .date_ms
             .filter(|sent| *sent >= EARLIEST_MS && delivered_ms.is_none_or(|delivered| *sent < delivered + DAY_MS));
         let at_ms = sent_ms.or(delivered_ms).context("the email has no valid date")?;
-        // Some senders reuse a message ID, so it does not identify an email by itself.
+        // Some senders reuse a message ID, so the ID alone does not identify an email.
         let digest = match (&headers.message_id, headers.date_ms) {
             (Some(id), Some(date_ms)) => Sha256::digest(format!("{id} {} {date_ms}", from.address)),
             _ => Sha256::digest(raw.trim_ascii()),

@@ -87,7 +87,7 @@ export class BaseClient {
     this.#tenant = options.tenant;
   }
 
-  /** Opens a real-time connection, which reconnects and resends by itself until you `close()` it. */
+  /** Opens a real-time connection, which reconnects and resends automatically until you `close()` it. */
   async connect(options: Omit<ConnectionOptions, "nodes" | "tokens">): Promise<Connection> {
     if (!this.#tokens.token) await this.#tokens.renew?.();
     const connection = new Connection({ ...options, nodes: this.#nodes, tokens: this.#tokens });

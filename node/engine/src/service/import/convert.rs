@@ -64,7 +64,7 @@ fn is_reply(message: &ImportMessage) -> bool {
 
 /// Returns the time of a line's last message, and a hash of what can change at its source.
 ///
-/// Text is left out, because some products sign the links in it anew for each export. So are the queue and the agents,
+/// Text is left out, because some products sign its links again for each export. So are the queue and the agents,
 /// which depend on how the import was run.
 fn version(line: &ImportConversation) -> String {
     let mut times: Vec<Millis> = line.messages.iter().map(|message| message.at_ms).collect();

@@ -24,6 +24,8 @@ test("the transcript follows new entries until the user scrolls up", async ({ wo
     while (last.seq < seq) {
       const content = { kind: "message", author: { role: "system" }, body: { text: `#${last.seq + 1}` } };
       socket.send(JSON.stringify(Object.assign(last, { prev: last.seq, seq: last.seq + 1, content })));
+      // Heartbeats queue behind these entries, and a reconnection would discard them, because the node has none.
+      if (last.seq % 25 === 0) await expect(entry(last.seq)).toBeAttached();
     }
     await expect(entry(seq)).toBeAttached({ timeout: 60_000 });
   };

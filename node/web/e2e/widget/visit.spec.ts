@@ -98,6 +98,10 @@ test("a visitor is served despite a closed shop, two tabs, navigation and a node
     `integration = [{ name = "orders", lookup = { url = "'${site}/orders'", cards = "answer" } }]`,
   );
   const agent = agentInbox(await open(mia, undefined, { node: home }));
+  const fetched = new Set<string>();
+  agent.page.on("requestfinished", (finished) => {
+    if (finished.resourceType() === "fetch") fetched.add(new URL(finished.url()).pathname);
+  });
 
   await test.step("the offer rings and counts down, in the queue that the form answers selected", async () => {
     const sound = await agent.page.evaluateHandle(() => {
@@ -138,6 +142,12 @@ test("a visitor is served despite a closed shop, two tabs, navigation and a node
     await agent.send("Yes, we do.");
     await page.goBack();
     await chat.shows("Yes, we do.");
+  });
+
+  await test.step("the inbox downloads the code that it needs to outlive its node", async () => {
+    const list = await agent.page.locator("meta[name=kaiwa-chunks]").getAttribute("content");
+    const chunks = (await (await request.get(`${home.url}${list}`)).text()).split(" ");
+    await expect.poll(() => fetched.has(chunks.at(-1) ?? ""), { timeout: 120_000 }).toBe(true);
   });
 
   await test.step("both clocks go back an hour, and the node that served both pages is killed", async () => {

@@ -4,11 +4,14 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
 use routing::ids::TenantId;
 
 use crate::limits::{CACHE_ENTRIES_MAX, CACHE_TTL};
+use crate::metrics;
+use crate::problem::Problem;
 
 /// A cache of values that are derived from a tenant's resources, by tenant and resource name.
 pub type ResourceCache<T> = TtlCache<(TenantId, String), Arc<T>>;
@@ -60,15 +63,18 @@ where
     ///
     /// # Errors
     /// If the load fails, every caller that waited for it receives the error. Errors are not cached.
-    pub async fn get_or_load<E>(&self, key: K, load: impl Future<Output = Result<V, E>>) -> Result<V, E>
-    where
-        E: Clone + Send + Sync + 'static,
-    {
+    pub async fn get_or_load(&self, key: K, load: impl Future<Output = Result<V, Problem>>) -> Result<V, Problem> {
         if let Some(value) = self.0.get(&key).await {
             return Ok(value);
         }
+        let mut is_own_load = false;
+        let load = load.inspect(|_| is_own_load = true);
         // This future is large. Boxing it keeps it out of every request handler's own future.
         let loaded = Box::pin(self.0.try_get_with(key, load)).await;
+        // A failed query counts only itself. During an outage, all other requests of the tenant wait for that one query.
+        if !is_own_load && let Err(problem) = &loaded {
+            metrics::request_failed_with_code(problem.code);
+        }
         loaded.map_err(Arc::unwrap_or_clone)
     }
 }
@@ -82,6 +88,7 @@ mod tests {
     use futures::poll;
 
     use super::*;
+    use crate::error::EngineError;
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -91,23 +98,42 @@ mod tests {
         let load = || async move {
             let number = loads.fetch_add(1, Ordering::Relaxed);
             tokio::task::yield_now().await;
-            Ok::<u32, ()>(number)
+            Ok(number)
         };
         let values = join_all((0..10).map(|_| cache.get_or_load(1, load()))).await;
-        assert_eq!(values, [Ok(0); 10]);
+        assert_eq!(values, vec![Ok(0); 10]);
         assert_eq!(cache.get_or_load(2, load()).await, Ok(1));
     }
 
     #[tokio::test]
     async fn a_failed_or_canceled_load_does_not_affect_the_next() {
         let cache = TtlCache::<u32, u32>::new(HOUR);
-        assert_eq!(cache.get_or_load(1, ready(Err("down"))).await, Err("down"));
+        let failure = Err(Problem::internal());
+        assert_eq!(cache.get_or_load(1, ready(failure.clone())).await, failure);
 
-        let mut canceled = Box::pin(cache.get_or_load(1, pending::<Result<u32, ()>>()));
-        let mut waiting = Box::pin(cache.get_or_load(1, ready(Ok::<u32, ()>(7))));
+        let mut canceled = Box::pin(cache.get_or_load(1, pending()));
+        let mut waiting = Box::pin(cache.get_or_load(1, ready(Ok(7))));
         assert!(poll!(&mut canceled).is_pending() && poll!(&mut waiting).is_pending());
         drop(canceled);
         assert_eq!(waiting.await, Ok(7));
+    }
+
+    #[tokio::test]
+    async fn every_request_that_shares_a_failed_load_is_counted_once() {
+        let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+        let _recording = ::metrics::set_default_local_recorder(&recorder);
+        let cache = TtlCache::<u32, u32>::new(HOUR);
+        let query = || async {
+            tokio::task::yield_now().await;
+            metrics::request_failed(&EngineError::NoLeader);
+            Err(EngineError::NoLeader.into())
+        };
+        join_all((0..8).map(|_| cache.get_or_load(1, query()))).await;
+        let text = recorder.handle().render();
+        assert!(
+            text.contains("kaiwa_requests_failed_total{reason=\"no_leader\"} 8\n"),
+            "{text}"
+        );
     }
 
     #[tokio::test]

@@ -274,18 +274,24 @@ pub fn tenant_commands(tenant: &str, commands: u64) {
 /// Counts a valid request that failed because of a server-side condition, such as a missing leader or a full disk.
 /// An exceeded quota has its own counter. Other errors are ignored.
 pub fn request_failed(error: &EngineError) {
-    use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
-    let is_archive = matches!(error.code(), "archive_unavailable" | "archive_corrupt");
-    if is_archive
-        || *error == EngineError::SearchUnavailable
-        || matches!(
-            error,
-            NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_)
-        )
-    {
-        counter!("kaiwa_requests_failed_total", "reason" => error.code()).increment(1);
-    } else if error.code() == "quota_exceeded" {
-        counter!("kaiwa_quota_rejections_total").increment(1);
+    request_failed_with_code(error.code());
+}
+
+/// Like [`request_failed`], for an error of which only the code is known.
+pub(crate) fn request_failed_with_code(code: &'static str) {
+    match code {
+        "no_leader"
+        | "outcome_unknown"
+        | "overloaded"
+        | "disk_full"
+        | "archive_unavailable"
+        | "archive_corrupt"
+        | "search_unavailable"
+        | "internal" => {
+            counter!("kaiwa_requests_failed_total", "reason" => code).increment(1);
+        }
+        "quota_exceeded" => counter!("kaiwa_quota_rejections_total").increment(1),
+        _ => {}
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use engine::AppState;
 use messaging::inbound::Member;
 use routing::command::{Command, Value};
@@ -9,6 +10,7 @@ use routing::contacts::NAME;
 use routing::ids::{ConversationId, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use runtime::cache::TtlCache;
+use runtime::problem::Problem;
 use tokio::time::timeout;
 
 use super::{Receiver, active_channel};
@@ -56,15 +58,14 @@ pub(super) fn clean(name: Option<&str>) -> Option<String> {
 /// Returns a name from the cache or the service. After a failure, the next event tries again.
 async fn fetch(state: AppState, key: NameKey) -> Option<String> {
     let load = async {
-        let active = active_channel(&state, key.tenant, &key.account).await;
-        let active = active.map_err(|problem| problem.detail)?;
+        let active = active_channel(&state, key.tenant, &key.account).await?;
         let name = active.channel.display_name(&key.address, key.member.as_deref()).await;
         name.map(|name| clean(name.as_deref()))
-            .map_err(|failure| failure.to_string())
+            .map_err(|failure| Problem::new(StatusCode::BAD_GATEWAY, "integration_unavailable", failure.to_string()))
     };
     match state.extension::<NameCache>().0.get_or_load(key.clone(), load).await {
         Ok(name) => name,
-        Err(reason) => {
+        Err(Problem { detail: reason, .. }) => {
             tracing::debug!(tenant = %key.tenant, account = key.account, reason, "failed to fetch a display name");
             None
         }

@@ -139,10 +139,13 @@ RULES = [
     "enter the client secret again",
     "secret_host_mismatch",
     "is not an event type or a group of types",
-    "invalid CloudEvent",
+    "a CloudEvent attribute must be",
+    "you cannot swap a shift with yourself",
+    "use a date such as",
     # JSON Schema counts characters.
     "channel length in bytes",
     "skill name length in bytes",
+    "resource name length in bytes",
     # JSON Schema counts 1.0 as an integer, but the frame protocol does not.
     "the request body is invalid: invalid type: floating point",
 ]

@@ -116,6 +116,17 @@ fn validate(pointer: &str, event: Value) -> Result<Value, Problem> {
             ));
         }
     }
+    // The SDK's error for such a value does not name the attribute.
+    let is_attribute = |value: &Value| value.is_null() || value.is_string() || value.is_boolean() || value.is_i64();
+    let mut members = event.as_object().into_iter().flatten();
+    if let Some((name, _)) = members.find(|(name, value)| *name != "data" && !is_attribute(value)) {
+        let token = format!("{name:.64}").replace('~', "~0").replace('/', "~1");
+        return Err(Problem::invalid(
+            "wrong_type",
+            format!("{pointer}/{token}"),
+            "a CloudEvent attribute must be a string, a boolean or an integer; put other values in `data`",
+        ));
+    }
     match serde_json::from_value::<Event>(event) {
         Ok(event) => Ok(json!(event)),
         Err(error) => {

@@ -73,6 +73,8 @@ async fn an_invalid_event_refuses_its_batch() {
         ("id", json!(""), "missing_field", "/1/id"),
         ("specversion", json!("2.0"), "invalid_value", "/1"),
         ("time", json!("yesterday"), "invalid_value", "/1"),
+        ("cart", json!({"items": 2}), "wrong_type", "/1/cart"),
+        ("price/unit", json!(9.5), "wrong_type", "/1/price~1unit"),
         ("subject", json!(null), "missing_field", "/1/subject"),
         (
             "kaiwasubject",

@@ -435,20 +435,20 @@ def queue_stuck(cluster):
 
 
 def invariant_violated(cluster):
-    agent, boss = cluster.token("agent", "you"), cluster.token("supervisor", "hana")
-    agents = cluster.nodes[0].ask("GET", f"/v1/admin/tenants/{cluster.tenant}/agents")["agents"]
-    you = next(one["id"] for one in agents if one["settings"]["name"] == "you")
+    # Hana may handle two chats. She takes more herself, because a manual assignment records an exemption from the limit.
+    hana = cluster.token("supervisor", "hana")
     fail(cluster, "routing::capacity_unchecked", "return")
-    cluster.call("POST", "/v1/me/sign-in", agent, {})
-    customers = [cluster.token("customer", f"visitor-{number}") for number in range(2, 8)]
+    cluster.call("POST", "/v1/me/sign-in", hana, {})
+    customers = [cluster.token("customer", f"visitor-{number}") for number in range(2, 6)]
     conversations = [begin(cluster, customer) for customer in customers]
     for conversation in conversations:
-        status, answer = cluster.call("POST", f"/v1/conversations/{conversation}/assign", boss, {"agent": you})
+        status, answer = cluster.call("POST", f"/v1/conversations/{conversation}/pull", hana, {})
         assert status == 200, answer
     yield
     fail(cluster, "routing::capacity_unchecked", "off")
     for customer, conversation in zip(customers, conversations):
         cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
+    cluster.call("POST", "/v1/me/sign-out", hana, {})
 
 
 def actors_restart(cluster):

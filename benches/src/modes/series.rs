@@ -108,14 +108,13 @@ impl Slope {
 ///
 /// Averaging reduces the correlation between neighboring samples, which would otherwise understate the error.
 pub(crate) fn slope(points: &[(f64, f64)], blocks: usize) -> Option<Slope> {
-    let size = points.len() / blocks;
-    if size == 0 || blocks < 3 {
+    if points.len() < blocks || blocks < 3 {
         return None;
     }
     let mean = |of: &[f64]| of.iter().sum::<f64>() / of.len() as f64;
-    let means: Vec<(f64, f64)> = points
-        .chunks_exact(size)
-        .take(blocks)
+    let start = |block: usize| block * points.len() / blocks;
+    let means: Vec<(f64, f64)> = (0..blocks)
+        .map(|block| &points[start(block)..start(block + 1)])
         .map(|block| {
             let (x, y): (Vec<f64>, Vec<f64>) = block.iter().copied().unzip();
             (mean(&x), mean(&y))
@@ -255,6 +254,13 @@ mod tests {
         assert_eq!(quantile(&mut hundred, 0.99), Some(99));
         assert_eq!(quantile(&mut [7], 0.5), Some(7));
         assert_eq!(quantile(&mut [], 0.5), None);
+    }
+
+    #[test]
+    fn trend_includes_the_points_that_do_not_fill_a_group() {
+        let late_growth = Vec::from_iter((0..30).map(|n| (f64::from(n), f64::from(n.max(20)))));
+        let trend = slope(&late_growth, 20).unwrap();
+        assert!(trend.surely_above(0.1), "{trend:?}");
     }
 
     #[test]

@@ -223,6 +223,8 @@ test("malformed and unknown entries do not affect the others", async ({ workspac
   const chat = await workspace.chat("Ann Lee", "Before");
   await mia.accept(chat.id);
   const page = await newPage();
+  // After a slow handshake, the page would fall back to HTTP and bypass this socket.
+  await page.route("**/v1/connections", (route) => route.abort());
   await page.routeWebSocket(/\/v1\/ws/, (socket) =>
     socket.connectToServer().onMessage((text) => {
       const frame = JSON.parse(String(text));

@@ -6,9 +6,15 @@ test("the transcript follows new entries until the user scrolls up", async ({ wo
   // Entries are injected into the socket, because rate limits would make hundreds of real ones slow.
   let socket: WebSocketRoute;
   let last = { seq: 0 };
+  // After a slow handshake, the page would fall back to HTTP and bypass this socket.
+  await page.route("**/v1/connections", (route) => route.abort());
   await page.routeWebSocket(/\/v1\/ws/, (route) => {
     socket = route;
-    route.connectToServer().onMessage((text) => {
+    const server = route.connectToServer();
+    // A reconnection would discard the injected entries, so nothing may make the node close the socket. Their read
+    // receipts would exceed the rate limit, and a `pong` would opt in to heartbeats that a flooded page answers too late.
+    route.onMessage((text) => ["read", "pong"].includes(JSON.parse(String(text)).type) || server.send(text));
+    server.onMessage((text) => {
       const frame = JSON.parse(String(text));
       if (frame.type === "entry" && frame.seq > last.seq) last = frame;
       route.send(text);
@@ -24,8 +30,6 @@ test("the transcript follows new entries until the user scrolls up", async ({ wo
     while (last.seq < seq) {
       const content = { kind: "message", author: { role: "system" }, body: { text: `#${last.seq + 1}` } };
       socket.send(JSON.stringify(Object.assign(last, { prev: last.seq, seq: last.seq + 1, content })));
-      // Heartbeats queue behind these entries, and a reconnection would discard them, because the node has none.
-      if (last.seq % 25 === 0) await expect(entry(last.seq)).toBeAttached();
     }
     await expect(entry(seq)).toBeAttached({ timeout: 60_000 });
   };

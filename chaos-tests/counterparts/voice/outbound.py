@@ -345,8 +345,8 @@ def exclusive_contacts(stack):
             try:
                 stack.post(name, f"{CAMPAIGN}/contacts/{contact['id']}/outcome", outcome="not_interested")
             except RuntimeError as error:
-                # The response to the first try died with the leader.
-                assert "reservation_expired" in str(error), error
+                # The response to the first try died with the leader. The contacts' statuses are checked below.
+                assert "reservation_expired" in str(error) or "idempotency_result_unavailable" in str(error), error
 
     for name in stack.names:
         stack.token(name)

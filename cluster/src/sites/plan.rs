@@ -90,16 +90,15 @@ pub(crate) fn choose(
     Ok((kept, at))
 }
 
-impl Plan {
-    /// Returns this plan's report of `shard` if a repeated promotion with `replicas` loses nothing more.
-    pub(crate) fn still_holds(
-        &self,
-        shard: ShardId,
-        replicas: &BTreeMap<NodeId, FrozenReplica>,
-    ) -> Option<&PromotedShard> {
-        let (kept, start) = (self.report.shards.get(&shard)?, self.starts.get(&shard)?);
-        let has_start = replicas.values().any(|replica| replica.last >= start.at);
-        (has_start && is_majority(&kept.voters, |node| replicas.contains_key(node))).then_some(kept)
+impl PromotedShard {
+    /// Adds what `first`, an earlier promotion of the same site, has lost. An operator may see only the last report, so
+    /// repeating a promotion must never advance the recovery point.
+    pub(crate) fn include_loss_of(&mut self, first: &Self) {
+        if first.last_index <= self.last_index {
+            (self.last_index, self.last_at_ms) = (first.last_index, first.last_at_ms);
+        }
+        self.known_lost_entries += first.known_lost_entries;
+        self.rows_discarded |= first.rows_discarded;
     }
 }
 
@@ -131,6 +130,19 @@ mod tests {
             (NodeId(2), 90, 10)
         );
         assert_eq!((at.term, at.index, kept.voters.len()), (8, 91, 3));
+    }
+
+    #[test]
+    fn a_repeated_promotion_reports_the_earlier_recovery_point() {
+        let kept = |last_index, known_lost_entries| PromotedShard {
+            last_at_ms: 1_000 * last_index,
+            known_lost_entries,
+            ..choose_among(&[(3, last_index, 0)]).0
+        };
+        for (mut second, expected) in [(kept(56, 2), kept(35, 6)), (kept(30, 0), kept(30, 4))] {
+            second.include_loss_of(&kept(35, 4));
+            assert_eq!(second, expected);
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::shards::{Inner, Shards};
 use crate::sites::messages::{Frozen, Heartbeat, Request};
 use crate::sites::plan::{Epoch, FrozenReplica, Plan, ShardStart, choose, is_majority};
 use crate::sites::state::NodeRecord;
-use crate::sites::{PromoteOptions, PromotedShard, PromotionReport, SiteError, SiteRole};
+use crate::sites::{PromoteOptions, PromotionReport, SiteError, SiteRole};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
@@ -321,13 +321,8 @@ impl<'a> Attempt<'a> {
                 return Err(SiteError::NoReplica(shard));
             }
             at_ms = at_ms.max(kept.last_at_ms + 1);
-            if let Some(first) = repeated.and_then(|plan| plan.still_holds(shard, &replicas)) {
-                kept = PromotedShard {
-                    source: kept.source,
-                    voters: kept.voters,
-                    rows_discarded: kept.rows_discarded || first.rows_discarded,
-                    ..*first
-                };
+            if let Some(first) = repeated.and_then(|plan| plan.report.shards.get(&shard)) {
+                kept.include_loss_of(first);
             }
             // The other nodes stay as learners, so that they are contacted, and fenced, when they return.
             let has_replica = |node: &NodeId| state.peers.get(node).is_some_and(|peer| peer.shards.contains(&shard));

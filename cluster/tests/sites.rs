@@ -186,8 +186,13 @@ async fn placed_replicas_survive_a_promotion_and_lost_writes_are_set_aside() {
         all.nodes[&node].open_shards(ShardId(2)).await.unwrap();
     }
     until("the site is connected", async || {
-        let status = all.nodes[&5].site_status().unwrap();
-        status.witness_reachable == Some(true) && WEST.iter().all(|&node| status.nodes[&NodeId(node)].role.is_some())
+        // Having heard from a node does not mean that the coordinator can reach it yet.
+        let options = PromoteOptions {
+            dry_run: true,
+            ..PromoteOptions::default()
+        };
+        let estimate = all.nodes[&5].promote_site(options).await;
+        estimate.is_ok_and(|report| report.witnessed && report.missing_nodes.is_empty())
     })
     .await;
     let report = all.nodes[&5].promote_site(PromoteOptions::default()).await.unwrap();

@@ -313,9 +313,9 @@ def email_unassigned(cluster):
 
 
 def tokens_refused(cluster):
-    for _ in range(400):
-        cluster.call("GET", "/v1/me", "a.wrong.token")
-    yield
+    # `rate` misses a single burst that ends before the counter is first scraped.
+    with repeating(lambda: [cluster.call("GET", "/v1/me", "a.wrong.token") for _ in range(50)]):
+        yield
 
 
 def requests_fail(cluster):

@@ -9,6 +9,7 @@ use messaging::inbound::{Webhook, WebhookError, WebhookRequest};
 use messaging::outbound::{ContentSupport, Outbound, Part};
 use messaging::{Adapter, Download, Failure, Field, Service, Settings, SettingsError, services};
 use policy::resources::{ChannelAccount, ChannelDriver, Secret};
+use protocol::json_pointer;
 use protocol::messaging::ChatMedia;
 use reqwest::Url;
 use runtime::clock::now_ms;
@@ -35,7 +36,7 @@ impl ServiceConfig {
         let Some((driver, service)) = service_of(account) else {
             return Ok(None);
         };
-        let pointer = |table: &str, key: &str| format!("{at}/driver/{table}/{}", pointer_segment(key));
+        let pointer = |table: &str, key: &str| format!("{at}/driver/{table}/{}", json_pointer::escape(key));
         let given = driver.options.keys().map(|key| ("options", key));
         for (table, key) in given.chain(driver.secrets.keys().map(|key| ("secrets", key))) {
             let field = field(service, key).map_err(|problem| problem.at(pointer(table, key)))?;
@@ -152,11 +153,6 @@ pub(crate) fn field(service: &Service, key: &str) -> Result<&'static Field, Prob
         let detail = format!("{} has no setting `{key}`; it has: {}", service.title, keys.join(", "));
         Problem::unprocessable("unknown_field", detail)
     })
-}
-
-/// Escapes a key for a JSON pointer (RFC 6901).
-pub(crate) fn pointer_segment(key: &str) -> String {
-    key.replace('~', "~0").replace('/', "~1")
 }
 
 fn table_of(field: &Field) -> &'static str {

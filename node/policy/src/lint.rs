@@ -20,6 +20,7 @@ mod unroutable;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use protocol::json_pointer;
 use routing::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
 use routing::settings::{AgentSettings, Membership, Policy, QueueSettings, Requirement, SkillChange};
 use serde::Serialize;
@@ -155,7 +156,7 @@ impl FindingLocation {
         let thing = match &self.thing {
             FindingSubject::Routing => "/routing".to_owned(),
             FindingSubject::Calendar(id) => format!("/calendars/{id}"),
-            FindingSubject::Skill(skill) => format!("/skills/{}", skill.0.replace('~', "~0").replace('/', "~1")),
+            FindingSubject::Skill(skill) => format!("/skills/{}", json_pointer::escape(&skill.0)),
             FindingSubject::Queue(id) => format!("/queues/{id}"),
             FindingSubject::Agent(id) => format!("/agents/{id}"),
             FindingSubject::Rule(at, None) => format!("/rules/{at}"),
@@ -163,7 +164,7 @@ impl FindingLocation {
             FindingSubject::Fallback => "/fallback".to_owned(),
             FindingSubject::Sla(at) => format!("/slas/{at}"),
             FindingSubject::Channel(_, name) => {
-                format!("/resources/channel/{}", name.replace('~', "~0").replace('/', "~1"))
+                format!("/resources/channel/{}", json_pointer::escape(name))
             }
         };
         let key = match self.key {

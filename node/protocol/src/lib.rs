@@ -29,6 +29,7 @@ pub mod email;
 pub mod frames;
 pub mod import;
 pub mod inbox;
+pub mod json_pointer;
 pub mod limits;
 pub mod login;
 pub mod mailbox;

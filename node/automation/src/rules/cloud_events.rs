@@ -4,6 +4,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cloudevents::Event;
 use percent_encoding::percent_decode_str;
+use protocol::json_pointer;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
@@ -120,7 +121,7 @@ fn validate(pointer: &str, event: Value) -> Result<Value, Problem> {
     let is_attribute = |value: &Value| value.is_null() || value.is_string() || value.is_boolean() || value.is_i64();
     let mut members = event.as_object().into_iter().flatten();
     if let Some((name, _)) = members.find(|(name, value)| *name != "data" && !is_attribute(value)) {
-        let token = format!("{name:.64}").replace('~', "~0").replace('/', "~1");
+        let token = json_pointer::escape(&format!("{name:.64}"));
         return Err(Problem::invalid(
             "wrong_type",
             format!("{pointer}/{token}"),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use policy::resources::ConversationField;
 use protocol::access::{Action, Identity, IdentityKind, permit, permit_on};
 use protocol::attribute::Attribute;
+use protocol::json_pointer;
 use protocol::update::ConversationUpdate;
 use routing::channels::SUBJECT;
 use routing::command::{Command, Value};
@@ -219,7 +220,7 @@ async fn field_attributes(
     for (name, value) in fields {
         let value = value.map(Value::from);
         if let Some(value) = &value {
-            let pointer = format!("/fields/{}", name.replace('~', "~0").replace('/', "~1"));
+            let pointer = format!("/fields/{}", json_pointer::escape(&name));
             let Some(ConversationField(field)) = state.resource::<ConversationField>(tenant, &name).await? else {
                 let detail = format!("the conversation field `{name}` is not defined");
                 return Err(Problem::not_found("unknown_resource", detail).at(pointer));

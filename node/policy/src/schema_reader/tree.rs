@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use protocol::json_pointer;
 use protocol::limits::JSON_WHOLE_MAX;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
@@ -80,7 +81,7 @@ struct Pointer(String);
 impl Pointer {
     fn below(&self, key: &str) -> Self {
         let short: String = key.chars().take(64).collect();
-        Self(format!("{}/{}", self.0, short.replace('~', "~0").replace('/', "~1")))
+        Self(format!("{}/{}", self.0, json_pointer::escape(&short)))
     }
 
     fn item(self, value: RawValue) -> Item {

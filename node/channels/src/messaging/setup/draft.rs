@@ -8,6 +8,7 @@ use engine::{AppState, query};
 use messaging::{Adapter, Field, FieldKind, Service, services};
 use policy::resources::{ChannelAccount, ChannelDriver, Secret, id_of};
 use protocol::access::Identity;
+use protocol::json_pointer;
 use reqwest::Url;
 use routing::command::Command;
 use routing::ids::TenantId;
@@ -18,7 +19,7 @@ use runtime::secrets::hash_token;
 use serde_json::{Map, Value, json};
 
 use super::model::MessagingAccountSettings;
-use crate::service_driver::{ServiceConfig, field, pointer_segment, service_of};
+use crate::service_driver::{ServiceConfig, field, service_of};
 use crate::{Account, resource_change};
 
 /// The limit of a `secret` resource's value, which also applies to options.
@@ -230,7 +231,7 @@ async fn read(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<(
 
 /// Returns the JSON pointer to a field in the request.
 pub(super) fn pointer(key: &str) -> String {
-    format!("/values/{}", pointer_segment(key))
+    format!("/values/{}", json_pointer::escape(key))
 }
 
 /// Translates pointers into a channel resource to pointers into the request.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol::json_pointer;
 use text::template::Template;
 
 use super::{Flow, FlowChoose, FlowHttpRequest, FlowInput, FlowStep};
@@ -161,7 +162,7 @@ fn jumps(step: &FlowStep) -> Vec<(String, &String)> {
 
 /// Appends a map key to a JSON pointer (RFC 6901).
 fn child(field: &str, key: &str) -> String {
-    format!("{field}/{}", key.replace('~', "~0").replace('/', "~1"))
+    format!("{field}/{}", json_pointer::escape(key))
 }
 
 /// Collects the problems of the step at `index`.

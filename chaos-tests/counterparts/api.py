@@ -141,7 +141,6 @@ RULES = [
     "is not an event type or a group of types",
     "a CloudEvent attribute must be",
     "you cannot swap a shift with yourself",
-    "use a date such as",
     # JSON Schema counts characters.
     "channel length in bytes",
     "skill name length in bytes",

@@ -354,7 +354,7 @@ async fn save(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
         ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams,
         ("If-Match" = Option<String>, Header, description = "The version that the resource must have.", pattern = "^\"?[0-9]{1,15}\"?$"),
-        ("If-None-Match" = Option<String>, Header, description = "`*` creates the resource only if it does not exist.")
+        ("If-None-Match" = Option<String>, Header, description = "`*` creates the resource only if it does not exist.", pattern = "^[*]$")
     ),
     responses((status = 200, body = ReceiptBody)),
     extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
@@ -369,7 +369,12 @@ pub async fn put(
     RawJsonBody(tree): RawJsonBody,
 ) -> Reply<ReceiptBody> {
     let content = Some(read(&state, find_kind(&kind)?, &tree, "")?);
-    let only_new = headers.get(header::IF_NONE_MATCH).is_some_and(|value| value == "*");
+    let only_new = match headers.get(header::IF_NONE_MATCH) {
+        None => false,
+        Some(value) if value == "*" => true,
+        // Ignoring the precondition would overwrite a version that the caller meant to protect.
+        Some(_) => return Err(Problem::bad_request("bad_if_match", "`If-None-Match` must be `*`")),
+    };
     let expected = if_match(&headers)?;
     if only_new && expected.is_some() {
         let detail = "`If-Match` cannot be combined with `If-None-Match: *`";

@@ -37,7 +37,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("bad_cursor", &[400], No, "The cursor is malformed, belongs to another list, or points past the end of the feed."),
     ("bad_id", &[400, 422], No, "An ID or another path parameter is malformed."),
     ("bad_idempotency_key", &[400], No, "The `Idempotency-Key` header does not have 1 to 255 printable ASCII characters."),
-    ("bad_if_match", &[400], No, "The `If-Match` header is not a version number, or contradicts `If-None-Match`."),
+    ("bad_if_match", &[400], No, "`If-Match` is not a version number, `If-None-Match` is not `*`, or both are present."),
     ("bad_parameter", &[400], No, "A query parameter is missing, invalid or in conflict with another."),
     ("bad_range", &[416], No, "The `Range` header selects bytes outside the file."),
     ("bad_rule", &[422], No, "A routing rule is invalid."),

@@ -25,6 +25,8 @@ async fn resource_writes_use_optimistic_concurrency() {
     assert_eq!(made["seq"], 1, "a new resource has version 1");
     let again = with("PUT", ("if-none-match", "*"), Some(&said)).await;
     assert_eq!(again.problem(), (409, "stale_version"));
+    let unsupported = with("PUT", ("if-none-match", "\"1\""), Some(&said)).await;
+    assert_eq!(unsupported.problem(), (400, "bad_if_match"));
     for version in ["\"1\"", "one"] {
         let mut both = TestNode::request(
             "PUT",

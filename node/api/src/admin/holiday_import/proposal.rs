@@ -36,7 +36,7 @@ pub(super) struct HolidayImportRequest {
     pub(super) weekly: Vec<WeeklyHours>,
     /// The first day to import, as `YYYY-MM-DD`. Defaults to today.
     #[serde(default)]
-    #[schema(example = "2027-01-01")]
+    #[schema(format = Date, example = "2027-01-01")]
     pub(super) from: Option<String>,
 }
 

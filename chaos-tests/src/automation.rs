@@ -112,17 +112,14 @@ struct Client {
 }
 
 impl Client {
-    /// Sends a request to each node in turn until one accepts it. `post` is its idempotency number and body.
-    async fn call(&self, token: &str, path: &str, post: Option<(u64, &Value)>) -> Result<Value> {
+    /// Sends a request to each node in turn until one accepts it. `post` is its idempotency key, if any, and body.
+    async fn call(&self, token: &str, path: &str, post: Option<(Option<&str>, &Value)>) -> Result<Value> {
         let deadline = Instant::now() + TIMEOUT;
         for url in self.urls.iter().cycle() {
             let url = format!("{url}/v1/{path}");
             let request = match post {
-                Some((number, body)) => self
-                    .http
-                    .post(url)
-                    .header("idempotency-key", format!("1-{number}"))
-                    .json(body),
+                Some((Some(key), body)) => self.http.post(url).header("idempotency-key", key).json(body),
+                Some((None, body)) => self.http.post(url).json(body),
                 None => self.http.get(url),
             };
             let attempt = async {
@@ -149,15 +146,22 @@ impl Client {
             json!({"message": {"text": "hello"}}),
             json!({"body": {"text": "anyone?"}}),
         );
-        let started = self.call(&customer, "conversations", Some((1, &start))).await?;
+        let started = self
+            .call(&customer, "conversations", Some((Some("start"), &start)))
+            .await?;
         let id = started["receipt"]["conversation"]
             .as_str()
             .context("the response has no conversation ID")?;
-        self.call(&customer, &format!("conversations/{id}/messages"), Some((2, &message)))
-            .await?;
+        self.call(
+            &customer,
+            &format!("conversations/{id}/messages"),
+            Some((Some("message"), &message)),
+        )
+        .await?;
         let event = json!({"specversion": "1.0", "id": id, "source": "/shop", "type": "order", "subject": id});
+        // Without an idempotency key, the duplicate must be recognized by its source and ID.
         for _ in 0..2 {
-            self.call(&supervisor(), "events", Some((1, &event))).await?;
+            self.call(&supervisor(), "events", Some((None, &event))).await?;
         }
         Ok(id.to_owned())
     }

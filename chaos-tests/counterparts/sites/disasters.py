@@ -1,6 +1,5 @@
 """The loss of the active site."""
 
-import os
 import re
 import signal
 import subprocess
@@ -18,9 +17,10 @@ def follow(heading, node, may_fail=(), **variables):
     section = RUNBOOK.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     commands = [line.strip() for block in re.findall(r"```sh\n(.*?)\n *```", section, re.DOTALL) for line in block.splitlines()]
     assert commands, heading
-    environment = node.environment | {"PATH": f"{node.kaiwa.parent}:{os.environ['PATH']}"} | variables
+    environment = node.environment | {"KAIWA": str(node.kaiwa)} | variables
     for command in commands:
-        done = subprocess.run(command, shell=True, env=environment, cwd=node.folder, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        script = 'kaiwa() { "$KAIWA" "$@"; }\n' + command  # The binary under test can have any file name.
+        done = subprocess.run(script, shell=True, env=environment, cwd=node.folder, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         print(textwrap.indent(f"$ {command}\n{done.stdout}", "      | "), flush=True)
         assert done.returncode == 0 or command in may_fail, command
 
@@ -86,17 +86,19 @@ def witness_stops_a_running_site(deployment):
 
 
 def abort(deployment, *flags):
-    customer, (coordinator, observer, straggler) = Customer(deployment, deployment.east).start(), deployment.west
+    customer, (coordinator, *peers) = Customer(deployment, deployment.east).start(), deployment.west
     deployment.wan.cut("east", "west")
     words = [coordinator.kaiwa, "site", "promote", "--accept-data-loss", *flags]
     deployment.callback(subprocess.Popen(words, env=coordinator.environment, stderr=subprocess.DEVNULL).kill)
-    if not deployment.witness:
-        # Without a lease to wait for, only a node that stalls after the two-second survey has begun delays the decision.
-        time.sleep(1)
-        straggler.process.send_signal(signal.SIGSTOP)
-    eventually("the standby closes its replicas", lambda: observer.sites().get("role") == "promoting")
     if deployment.witness:
         eventually("the witness refuses leases", lambda: "refusing leases" in deployment.witness.log())
+    else:
+        # There is no lease to wait for, so the promotion stays undecided only if it loses its majority during the two-second survey.
+        eventually("the survey begins", lambda: 'operation="promote"' in coordinator.log())
+        time.sleep(1)
+        for peer in peers:
+            peer.process.send_signal(signal.SIGSTOP)
+    eventually("the coordinator closes its replicas", lambda: coordinator.sites().get("role") == "promoting")
     deployment.kill("west")
     deployment.repair()
     eventually("the old site sees the promotion", lambda: "promoting" in [node["role"] for node in deployment.east[0].sites()["nodes"]])

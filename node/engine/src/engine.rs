@@ -13,6 +13,7 @@ pub(crate) mod local_tenants;
 mod log_key;
 mod moving;
 mod redaction;
+mod retry;
 pub mod tenants;
 mod traffic_survey;
 pub(crate) mod why;
@@ -307,7 +308,7 @@ impl Engine {
             EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_DELAY,
             _ => false,
         };
-        attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await
+        retry::retry_proposal(attempt, RETRY_DELAY, may_retry).await
     }
 
     /// Checks that a command fits into the Raft log, without proposing it.

@@ -141,6 +141,8 @@ RULES = [
     "is not an event type or a group of types",
     "a CloudEvent attribute must be",
     "you cannot swap a shift with yourself",
+    # The coverage phase sends this header empty, which does not match its pattern.
+    "`If-None-Match` must be `*`",
     # JSON Schema counts characters.
     "channel length in bytes",
     "skill name length in bytes",

@@ -11,6 +11,7 @@ use runtime::error::EngineError;
 use runtime::limits::COMMAND_DEADLINE;
 
 use super::Engine;
+use super::retry::error_after_move;
 use crate::metadata::moves::invalid;
 use crate::metadata::{MetadataCommand, MoveChange, TenantMove};
 
@@ -87,19 +88,15 @@ impl Engine {
         repeatable: bool,
     ) -> Result<Receipt, EngineError> {
         let started = Instant::now();
+        let reported = |error| error_after_move(error, repeatable);
         while self.wait_for_move(tenant).await {
             if started.elapsed() > COMMAND_DEADLINE {
-                // An earlier attempt of a repeatable command may have been applied before the freeze.
-                return Err(if repeatable {
-                    EngineError::OutcomeUnknown
-                } else {
-                    EngineError::NoLeader
-                });
+                return Err(reported(EngineError::NoLeader));
             }
-            let shard = self.shard_of(tenant).await?;
+            let shard = self.shard_of(tenant).await.map_err(reported)?;
             match self.submit(tenant, shard, bytes.clone(), repeatable).await {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) => {}
-                result => return result,
+                result => return result.map_err(reported),
             }
         }
         Err(EngineError::Rejected(Rejection::UnknownTenant))

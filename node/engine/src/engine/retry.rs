@@ -26,8 +26,21 @@ pub(super) async fn retry_proposal<T, F: Future<Output = Result<T, EngineError>>
     }
 }
 
+/// Returns the error to report for a command that failed while it followed its tenant to another shard.
+///
+/// The old shard may have applied an earlier attempt of a `repeatable` command before it froze the tenant. Only the new
+/// shard can tell, so the outcome is unknown unless that shard rejected the command or the tenant was deleted.
+pub(super) fn error_after_move(error: EngineError, repeatable: bool) -> EngineError {
+    match error {
+        EngineError::Rejected(_) | EngineError::UnknownTenant => error,
+        _ if repeatable => EngineError::OutcomeUnknown,
+        _ => error,
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use routing::rejection::Rejection;
     use runtime::error::EngineError::{DiskFull, NoLeader, OutcomeUnknown, Overloaded, Stopping};
 
     use super::*;
@@ -48,6 +61,16 @@ mod tests {
             assert_eq!(outcome_of(&attempts).await, Err(OutcomeUnknown));
             assert_eq!(outcome_of(&attempts[1..]).await, Err(last));
         }
+    }
+
+    #[test]
+    fn only_the_new_shard_resolves_a_repeatable_command() {
+        for error in [NoLeader, Stopping, DiskFull, Overloaded { retry_after_ms: 1 }] {
+            assert_eq!(error_after_move(error.clone(), true), OutcomeUnknown);
+            assert_eq!(error_after_move(error.clone(), false), error);
+        }
+        let rejected = EngineError::Rejected(Rejection::NothingOutstanding);
+        assert_eq!(error_after_move(rejected.clone(), true), rejected);
     }
 
     #[tokio::test]

@@ -141,8 +141,6 @@ RULES = [
     "is not an event type or a group of types",
     "a CloudEvent attribute must be",
     "you cannot swap a shift with yourself",
-    # The coverage phase sends this header empty, which does not match its pattern.
-    "`If-None-Match` must be `*`",
     # JSON Schema counts characters.
     "channel length in bytes",
     "skill name length in bytes",
@@ -178,6 +176,9 @@ def before_call(context, case, kwargs):
         headers["Idempotency-Key"] = str(uuid.uuid4())
     if is_positive:
         headers.pop("If-Match", None)
+        # The coverage phase sends this header empty, which does not match its pattern.
+        if headers.get("If-None-Match") == "":
+            del headers["If-None-Match"]
 
 @schemathesis.hook
 def after_call(context, case, response):

@@ -16,20 +16,27 @@ use crate::oracle::Evidence;
 
 /// The tolerance for out-of-order offers, in milliseconds. It is needed because the state machine may reject an offer,
 /// for example if the agent just signed out. The retry then comes after the other offers in the same batch.
-const MADE_AGAIN_MS: Millis = 500;
+const RETRY_MS: Millis = 500;
 
-/// Returns the longest gap between the transcript timestamps `stamps` within `from_ms..to_ms`, in milliseconds. This
-/// estimates how long the cluster was stalled, for example by an election, and so how late an offer could be retried.
-fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
-    let (mut longest_ms, mut previous_ms) = (0, from_ms);
+/// How often an offer may miss a batch. A leader whose lease has expired refuses it, and it is queued again behind
+/// newer offers. By then its agent may have disconnected, so that the state machine rejects it too.
+const RETRIES: usize = 2;
+
+/// Returns how long an offer's retries may have taken between `from_ms` and `to_ms`, in milliseconds.
+///
+/// A gap between the transcript timestamps `stamps` is a time in which the cluster was stalled, for example by an
+/// election or a slow commit. Each retry may have waited for one of the longest gaps.
+fn tolerance_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
+    let (mut gaps, mut previous_ms) = (Vec::new(), from_ms);
     for stamp in stamps.range(from_ms..) {
         if previous_ms >= to_ms {
             break;
         }
-        longest_ms = longest_ms.max(to_ms.min(*stamp) - previous_ms);
+        gaps.push(to_ms.min(*stamp) - previous_ms);
         previous_ms = *stamp;
     }
-    longest_ms
+    gaps.sort_unstable();
+    RETRY_MS + gaps.iter().rev().take(RETRIES).sum::<Millis>()
 }
 
 pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
@@ -57,8 +64,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
         if let Some((before_ms, before_offered_ms, before)) = latest {
             ensure!(
                 *came_ms == before_ms
-                    || *offered_ms + MADE_AGAIN_MS + longest_stall_ms(&stamps, *offered_ms, before_offered_ms)
-                        >= before_offered_ms,
+                    || *offered_ms + tolerance_ms(&stamps, *offered_ms, before_offered_ms) >= before_offered_ms,
                 "{id} arrived at {came_ms} and was offered at {offered_ms}, but {before} arrived at {before_ms} and \
                  was not offered until {before_offered_ms}"
             );
@@ -68,4 +74,18 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
         }
     }
     Ok(Coverage::At(in_order.len() as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The times are from a rolling upgrade on a saturated machine.
+    #[test]
+    fn a_late_offer_is_tolerated_only_while_commits_are_slow() {
+        let (overtaken_ms, offered_ms) = (13_598, 14_755);
+        let is_tolerated = |stamps| overtaken_ms + tolerance_ms(&stamps, overtaken_ms, offered_ms) >= offered_ms;
+        assert!(is_tolerated([12_614, 13_598, 13_938, 14_401, 14_755, 14_911].into()));
+        assert!(!is_tolerated((12_000..16_000).step_by(250).collect()));
+    }
 }

@@ -37,20 +37,16 @@ pub(crate) fn prepare_rejoin(data_dir: &Path) -> Result<()> {
 
 /// Returns the nodes that this node's clients should move to, or none if they should stay.
 fn destinations(status: &SiteStatus) -> Vec<NodeId> {
+    let is_elsewhere = |node: &NodeId| status.nodes[node].site.as_ref() != Some(&status.site);
+    let active = nodes_with_role(status, SiteRole::Active);
     match status.role {
         SiteRole::Active if status.is_serving => Vec::new(),
         // Without a lease, this site is cut off and cannot know which of the other nodes are up.
-        SiteRole::Active => {
-            let elsewhere = status
-                .nodes
-                .iter()
-                .filter(|(_, node)| node.site.as_ref() != Some(&status.site));
-            elsewhere.map(|(id, _)| *id).collect()
-        }
+        SiteRole::Active => status.nodes.keys().copied().filter(is_elsewhere).collect(),
         SiteRole::Promoting => Vec::new(),
-        SiteRole::Standby | SiteRole::Fenced | SiteRole::Rejoining => {
-            nodes_with_role(status, SiteRole::Active).collect()
-        }
+        // For about a second after a switchover, this site's other nodes still appear to be active.
+        SiteRole::Standby => active.filter(is_elsewhere).collect(),
+        SiteRole::Fenced | SiteRole::Rejoining => active.collect(),
     }
 }
 
@@ -91,5 +87,40 @@ pub(crate) async fn redirect_clients(engine: Engine) {
             // A client that cannot reach the other site comes back, and must get some time to work.
             sleep_until(started + 2 * REDIRECT_PERIOD).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::sites::SiteNode;
+    use cluster::sites::SiteRole::{Active, Standby};
+
+    use super::*;
+
+    fn seen_from_east(nodes: [(&str, SiteRole); 3]) -> SiteStatus {
+        let nodes = nodes.map(|(site, role)| SiteNode {
+            site: Some(site.to_owned()),
+            role: Some(role),
+        });
+        SiteStatus {
+            site: "east".to_owned(),
+            role: Standby,
+            epoch: 0,
+            active_site: Some("west".to_owned()),
+            is_serving: true,
+            witness_reachable: None,
+            lease_remaining_ms: None,
+            nodes: (1..).map(NodeId).zip(nodes).collect(),
+            shards: Default::default(),
+            last_promotion: None,
+        }
+    }
+
+    #[test]
+    fn a_switchover_does_not_send_clients_to_the_old_site() {
+        let outdated = seen_from_east([("east", Standby), ("east", Active), ("west", Standby)]);
+        assert!(destinations(&outdated).is_empty());
+        let partly_updated = seen_from_east([("east", Standby), ("east", Active), ("west", Active)]);
+        assert_eq!(destinations(&partly_updated), [NodeId(3)]);
     }
 }

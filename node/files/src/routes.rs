@@ -348,13 +348,19 @@ async fn append_body(
     body: Body,
 ) -> Result<u64, Problem> {
     let (mut received, mut part) = (offset, Vec::new());
-    let mut body = body.into_data_stream();
+    let (mut body, mut has_ended) = (body.into_data_stream(), false);
     loop {
-        let wanted = (bytes - received).min(FILE_PART_MAX_BYTES as u64) as usize;
+        let missing = bytes - received;
+        if part.len() as u64 > missing {
+            let detail = format!("the data exceeds the upload's declared length of {bytes} bytes");
+            return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail));
+        }
+        let wanted = missing.min(FILE_PART_MAX_BYTES as u64) as usize;
         if wanted == 0 {
             return Ok(received);
         }
-        if part.len() >= wanted {
+        // The last part completes the file, so it is stored only when no excess data can follow.
+        if part.len() >= wanted && (has_ended || (wanted as u64) < missing) {
             let rest = part.split_off(wanted);
             let (offset, content) = (received, Blob(std::mem::replace(&mut part, rest).into()));
             let command = Command::AppendFile { file, offset, content };
@@ -364,6 +370,7 @@ async fn append_body(
         }
         match timeout(UPLOAD_IDLE_TIMEOUT, body.next()).await {
             Ok(Some(Ok(some))) => part.extend_from_slice(&some),
+            Ok(None) if part.len() == wanted => has_ended = true,
             // Complete parts stay stored, so that another request can resume the upload.
             Ok(Some(Err(_)) | None) | Err(_) => return Ok(received),
         }
@@ -522,6 +529,7 @@ pub async fn upload_state(
 ///
 /// - 404 `unknown_file` if the upload does not exist or belongs to another caller.
 /// - 409 `wrong_offset` if `Upload-Offset` differs from the number of bytes stored.
+/// - 413 `body_too_large` if the data exceeds the upload's `Upload-Length`.
 /// - 422 `file_infected` if the virus scanner detects malware.
 /// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(

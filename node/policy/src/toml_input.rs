@@ -257,7 +257,13 @@ pub fn suggestion<'a>(given: &str, options: impl IntoIterator<Item = &'a str> + 
     if let Some(option) = nearest(given, options.clone()) {
         return format!("did you mean `{option}`?");
     }
-    let mut all: Vec<&str> = options.into_iter().take(LISTED + 1).collect();
+    // The variants of a union can share a field.
+    let mut seen = std::collections::BTreeSet::new();
+    let mut all: Vec<&str> = options
+        .into_iter()
+        .filter(|option| seen.insert(*option))
+        .take(LISTED + 1)
+        .collect();
     let more = if all.len() > LISTED { ", …" } else { "" };
     all.truncate(LISTED);
     if all.is_empty() {
@@ -581,6 +587,14 @@ pub fn format_duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hint_lists_each_option_once() {
+        assert_eq!(
+            suggestion("presence", ["state", "reason", "state"]),
+            "expected one of: state, reason"
+        );
+    }
 
     #[test]
     fn durations_are_read_and_written() {

@@ -163,6 +163,40 @@ async fn interrupted_upload_resumes_at_its_offset() {
 }
 
 #[tokio::test]
+async fn data_beyond_the_declared_length_is_rejected_instead_of_truncated() {
+    use tower::ServiceExt;
+
+    let (rig, chat) = rig().await;
+    let (tus, token) = (("tus-resumable", "1.0.0"), customer("ann"));
+    let begun = send(
+        &rig,
+        "POST",
+        &format!("{chat}/files"),
+        &token,
+        &[tus, ("upload-length", "5")],
+        b"",
+    )
+    .await;
+    let file = begun.headers()["location"].to_str().unwrap();
+    for (chunks, status, offset) in [
+        (["012", "345"], 413, "0"),
+        (["01234", "5"], 413, "0"),
+        (["012", "34"], 204, "5"),
+    ] {
+        let request = Request::patch(file)
+            .header("authorization", format!("Bearer {token}"))
+            .header("upload-offset", 0)
+            .body(Body::from_stream(futures::stream::iter(
+                chunks.map(std::io::Result::Ok),
+            )));
+        let response = rig.public.clone().oneshot(request.unwrap()).await.unwrap();
+        assert_eq!(response.status(), status, "{chunks:?}");
+        let state = send(&rig, "HEAD", file, &token, &[tus], b"").await;
+        assert_eq!(state.headers()["upload-offset"], offset, "{chunks:?}");
+    }
+}
+
+#[tokio::test]
 async fn oversized_empty_and_unsized_uploads_are_rejected() {
     let (rig, chat) = rig().await;
     let path = format!("{chat}/files");

@@ -550,8 +550,13 @@ impl ClientEnvelope {
             return Ok(message.into());
         }
         let bad = |id, code, detail: String| BadFrame { id, code, detail };
-        let mut object: serde_json::Map<String, serde_json::Value> = serde_json::from_str(text)
-            .map_err(|e| bad(None, "malformed", format!("the frame is not a JSON object: {e}")))?;
+        let mut object: serde_json::Map<String, serde_json::Value> = serde_json::from_str(text).map_err(|e| {
+            bad(
+                recover_id(text),
+                "malformed",
+                format!("the frame is not a valid JSON object: {e}"),
+            )
+        })?;
         let id = match object.remove("id") {
             None => None,
             Some(given) => Some(given.as_u64().ok_or_else(|| {
@@ -610,6 +615,18 @@ impl ClientEnvelope {
         })
         .expect("frames always serialize to JSON")
     }
+}
+
+/// Returns the `id` of a frame whose other values cannot be decoded, such as a string with an unpaired surrogate.
+/// Without the `id`, the client could not match the error to its command, and would wait for a result forever.
+fn recover_id(text: &str) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Identified {
+        id: u64,
+    }
+    let Identified { id } = serde_json::from_str(text).ok()?;
+    // serde also reads a struct from an array.
+    text.trim_start().starts_with('{').then_some(id)
 }
 
 /// A `message` frame that is deserialized directly, without the intermediate map that the general parser builds.

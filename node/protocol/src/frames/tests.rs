@@ -86,8 +86,21 @@ fn invalid_frames_get_specific_error_codes() {
     let nested = format!(
         r#"{{"v":1,"type":"message","number":1,"conversation":"{CONVERSATION}","body":{{"text":"x","html":"y"}}}}"#
     );
+    let too_deep = format!(r#"{{"x":{}{},"id":7}}"#, "[".repeat(200), "]".repeat(200));
     let cases = [
         ("", None, "malformed"),
+        (
+            r#"{"v":1,"type":"start","message":{"text":"hi \ud83d"},"id":7}"#,
+            Some(7),
+            "malformed",
+        ),
+        (
+            r#"{"v":1,"type":"start","attributes":{"\ude00":1},"id":7}"#,
+            Some(7),
+            "malformed",
+        ),
+        (r#"{"v":1,"type":"start","number":1e999,"id":7}"#, Some(7), "malformed"),
+        (&too_deep, Some(7), "malformed"),
         ("[1]", None, "malformed"),
         (r#"{"v":1,"type":"ping","#, None, "malformed"),
         (r#"{"type":"ping"}"#, None, "invalid_frame"),

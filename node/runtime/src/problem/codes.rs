@@ -107,7 +107,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("link_invalid", &[401], No, "The download link has expired or belongs to another file."),
     ("llm_unavailable", &[502], Yes, "The LLM or transcription provider failed or returned an unusable response."),
     ("login_unavailable", &[502], Yes, "The identity provider is unreachable or sent an invalid response."),
-    ("malformed", &[], No, "The frame is not a JSON object."),
+    ("malformed", &[], No, "The frame is not a JSON object, or has a value that cannot be decoded, such as an unpaired surrogate."),
     ("malformed_json", &[400], No, "The request body is not valid JSON."),
     ("method_not_allowed", &[405], No, "The path does not support this HTTP method."),
     ("missing_body", &[400], No, "A `PUT` request has no body."),
@@ -306,7 +306,7 @@ const INDIRECT_CODES: &[(&str, &str)] = &[
     ("node/runtime/src/problem.rs", r#"Self::\w+\(\s*"([a-z_]+)""#),
 ];
 const CONFLICT_CODE: &str = r#"\bconflict\(\s*"([a-z_]+)""#;
-const FRAME_CODE: &str = r#"(?:\bbad\(\s*\w+,\s*|code = if .*\s*)"([a-z_]+)""#;
+const FRAME_CODE: &str = r#"(?:\bbad\(\s*[\w()]+,\s*|code = if .*\s*)"([a-z_]+)""#;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")

@@ -98,8 +98,10 @@ def main() -> None:
         run("node", "scripts/generate-api.mjs", "--json", file, KAIWA_BIN=str(arguments.kaiwa.resolve()), KAIWA_URL="")
         description = json.loads(file.read_text())
         api = Api(description)
-        file.write_text(json.dumps(description | {"paths": {}, "webhooks": {}, "components": {"schemas": api.schemas}}))
+        description |= {"paths": {}, "webhooks": {}}
+        file.write_text(json.dumps(description | {"components": {"schemas": api.schemas}}))
         build_typescript(api, file, stage("typescript", work), out)
+        file.write_text(json.dumps(description | {"components": {"schemas": python.schemas(api)}}))
         build_python(api, file, stage("python", work), out)
 
 

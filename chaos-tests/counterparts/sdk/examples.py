@@ -7,7 +7,7 @@ import sqlite3
 from contextlib import closing
 
 from clients import request
-from fixture import PYTHON, case, credentials, http_server, webhook_secret
+from fixture import PYTHON, case, code_blocks, credentials, http_server, webhook_secret
 from node import ROOT, free_ports
 
 
@@ -20,6 +20,16 @@ def tutorial(project):
         for _ in range(2):
             printed = project.run(PYTHON, "tutorial.py", **environment).splitlines()
             assert printed == re.findall(r"print\(.*\)  # (.*)", page), printed
+
+
+@case
+def guide_tags(project):
+    """The Python guide's example of tagging a conversation works in a new workspace."""
+    example = re.search(r"(.+\n)*.*add_tags.*", code_blocks("python-sdk", "python"))[0]
+    setup = "import os, kaiwa; kaiwa = kaiwa.Kaiwa(os.environ['KAIWA_URL'], api_key=os.environ['KAIWA_API_KEY'])\n"
+    program = setup + example.replace('"conv_…"', 'kaiwa.conversations.create(customer="ann")["id"]')
+    with project.cluster() as cluster:
+        project.run(PYTHON, "-c", program, **credentials(cluster))
 
 
 @case

@@ -105,6 +105,19 @@ def token_renewal(project):
 
 
 @case
+def python_arguments(project):
+    """Invalid arguments fail before any request, and a call's limits also apply to its token request."""
+    with http_server(lambda *_: ok()) as url:
+        project.run(PYTHON, "arguments.py", url)
+
+
+@case
+def typescript_arguments(project):
+    """Invalid arguments are refused, and a call's limits and signal also apply to its token request."""
+    project.run("node", "dist/arguments.js")
+
+
+@case
 def unknown_kinds(project):
     """Unknown entries and events arrive unchanged, also after an empty page and a lost response."""
     entry, event = {"content": {"kind": "hologram"}, "new_field": 1}, {"type": "hologram.projected", "data": [1]}

@@ -4,7 +4,7 @@ import keyword
 from collections.abc import Iterator
 from textwrap import indent
 
-from .model import Method, Tree
+from .model import Api, Method, Tree
 from .names import pascal_case
 
 HEADER = """# Generated from the OpenAPI description. Do not edit.
@@ -33,6 +33,19 @@ def module(tree: Tree) -> str:
 
 def identifier(name: str) -> str:
     return f"{name}_" if keyword.iskeyword(name) else name
+
+
+def schemas(api: Api) -> dict:
+    """Returns the API's schemas, in which a keyword argument such as `from` is renamed to `from_`."""
+    renamed = dict(api.schemas)
+    for method in api.methods:
+        if method.params:
+            schema = api.schemas[method.params]
+            renamed[method.params] = schema | {
+                "properties": {identifier(name): field for name, field in schema["properties"].items()},
+                "required": [identifier(name) for name in schema["required"]],
+            }
+    return renamed
 
 
 def class_name(path: list[str]) -> str:

@@ -49,6 +49,9 @@ const bytes = Buffer.from(randomBytes(600_000).toString("hex"));
 const file = await customer.uploadFile(id, new File([bytes], "注文 1.txt"), { onProgress: killNodeOnce });
 await agent.conversations.messages.create(id, { body: { text: "Got it." } });
 assert(bytes.equals(Buffer.from(await (await agent.downloadFile(file)).arrayBuffer())));
+const resume = `/v1/files/${file}`;
+assert.equal(await customer.uploadFile(id, new File([bytes], "注文 1.txt"), { resume }), file);
+await assert.rejects(customer.uploadFile(id, new File(["other"], "other.txt"), { resume }), /TypeError.*another size/);
 
 const once = { idempotencyKey: "note" };
 const note = (text: string) => integration.conversations.notes.create(id, { body: { text } }, once);

@@ -3,9 +3,10 @@
 import { SignatureError, verifyWebhook } from "@kaiwa/sdk";
 
 const [secret, requests] = process.argv.slice(2);
-const results = [];
+const results: unknown[] = [];
 for (const { body, headers } of JSON.parse(requests)) {
-  const events = verifyWebhook(body, new Headers(headers), secret);
+  const raw: string | ArrayBuffer = results.length % 2 ? await new Blob([body]).arrayBuffer() : body;
+  const events = verifyWebhook(raw, new Headers(headers), secret);
   results.push(await events.catch((error) => (error instanceof SignatureError ? null : Promise.reject(error))));
 }
 console.log(JSON.stringify(results));

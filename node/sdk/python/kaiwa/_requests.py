@@ -1,6 +1,8 @@
 """Describes and encodes requests."""
 
 import json
+import keyword
+import re
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -30,6 +32,11 @@ class ClientCredentials:
     client_id: str
     client_secret: str = field(repr=False)
     scopes: Sequence[str] | None = None
+
+    def __post_init__(self) -> None:
+        # OAuth treats an empty scope as an omitted one, which grants everything.
+        if self.scopes is not None and not any(scope.strip() for scope in self.scopes):
+            raise ValueError("scopes must not be empty: omit it to get all permissions of the key")
 
 
 @dataclass
@@ -67,6 +74,8 @@ class Operation:
 
     def encode(self, params: Mapping[str, Any], options: RequestOptions) -> Request:
         is_repeatable = self.accepts_key or self.method == "GET"
+        if unknown := options.keys() - RequestOptions.__optional_keys__:
+            raise TypeError(f"unknown request options: {', '.join(sorted(unknown))}")
         if not self.path.startswith("/"):
             raise ValueError("the path must start with a slash")
         if "idempotency_key" in options and not is_repeatable:
@@ -75,6 +84,9 @@ class Operation:
         headers = {name.lower(): value for name, value in options.get("headers", {}).items()}
         if self.accepts_key:
             headers.setdefault("idempotency-key", options.get("idempotency_key", str(uuid.uuid4())))
+        for name, value in headers.items():
+            check_header(name, value)
+        params = {api_name(name): value for name, value in params.items()}
         content = self.body
         if self.media_type:
             headers.setdefault("content-type", self.media_type)
@@ -85,6 +97,18 @@ class Operation:
                 content = json.dumps(content, ensure_ascii=False, allow_nan=False).encode()
         query = httpx.QueryParams({name: value for name, value in params.items() if value is not None})
         return Request(self.method, f"{self.path}?{query}" if query else self.path, headers, content, is_repeatable)
+
+
+def api_name(argument: str) -> str:
+    """Returns the API's name for a keyword argument, such as `from` for `from_`."""
+    name = argument.removesuffix("_")
+    return name if keyword.iskeyword(name) else argument
+
+
+def check_header(name: str, value: str) -> None:
+    """Raises `ValueError` for an invalid value. The message omits the value, because it can be a secret."""
+    if re.search(r"[^\t -~]", value):
+        raise ValueError(f"the {name} header must contain only printable ASCII characters")
 
 
 def access_token_request(oauth: ClientCredentials) -> Request:

@@ -2,16 +2,17 @@ import { Connection, type ConnectionOptions } from "../connection";
 import { randomId } from "../instance";
 import { NodePool } from "../nodes";
 import type { PlainRequest } from "../relay";
-import type { Schemas, TokenSource } from "../types";
+import type { Schemas } from "../types";
 import { type Fetcher, type UploadOptions, upload } from "../upload";
-import { type CredentialOptions, tokenSource } from "./credentials";
+import { type CredentialOptions, type Credentials, tokenSource } from "./credentials";
 import { AuthenticationError, ServerError } from "./errors";
-import { Sender, type SendOptions, type Timeouts } from "./sender";
+import { checkHeaders, Sender, type SendOptions, type Timeouts } from "./sender";
 
 /** The duration of a long poll, below the idle timeout of common proxies. */
 const POLL_S = 20;
 const POLL_TIMEOUT_MS = (POLL_S + 10) * 1000;
 const STREAM_RETRY_MS = 300_000;
+const REQUEST_OPTIONS = ["idempotencyKey", "headers", "signal", "timeoutMs", "retryForMs"];
 const FEED: Operation = { method: "GET", path: "/v1/admin/tenants/{tenant}/feed" };
 
 export interface ClientOptions extends CredentialOptions, Timeouts {
@@ -72,7 +73,7 @@ export function segment(value: string | number): string {
 export class BaseClient {
   readonly #nodes: NodePool;
   readonly #sender: Sender;
-  readonly #tokens: TokenSource;
+  readonly #tokens: Credentials;
   #tenant: string | undefined;
 
   constructor(options: ClientOptions) {
@@ -116,11 +117,17 @@ export class BaseClient {
   }
 
   /** Posts a file to a conversation and returns the file's ID. If a node fails, the upload continues on another. */
-  uploadFile(conversation: string, file: File, options?: UploadOptions): Promise<string> {
+  async uploadFile(conversation: string, file: File, options?: UploadOptions): Promise<string> {
+    if (typeof file.name !== "string") throw new TypeError("the file needs a name: pass new File([blob], name)");
     const fetch: Fetcher["fetch"] = async (path, { method, headers, body, signal }) => {
       // Offsets make the other requests of an upload repeatable.
       if (method === "POST") headers = { ...headers, "idempotency-key": randomKey() };
-      return this.#send(path, { method, headers, body: body && (await bytesOf(body)) }, { isRepeatable: true, signal });
+      const request = { method, headers, body: body && (await bytesOf(body)) };
+      const response = await this.#send(path, request, { isRepeatable: true, signal });
+      // The server reports an upload's size, but not its name or conversation.
+      const length = response.headers.get("upload-length");
+      if (length && Number(length) !== file.size) throw new TypeError("resume refers to a file of another size");
+      return response;
     };
     return upload({ fetch }, segment(conversation), file, options);
   }
@@ -182,10 +189,13 @@ export class BaseClient {
   async #call(operation: Operation, params: object = {}, options: RequestOptions = {}): Promise<Response> {
     const { method, mediaType, acceptsKey = false } = operation;
     const isRepeatable = acceptsKey || method === "GET";
+    const unknown = Object.keys(options).filter((name) => !REQUEST_OPTIONS.includes(name));
+    if (unknown.length) throw new TypeError(`unknown request options: ${unknown.join(", ")}`);
     if (!operation.path.startsWith("/")) throw new TypeError("the path must start with a slash");
     if (options.idempotencyKey && !isRepeatable)
       throw new TypeError("this operation does not support idempotency keys");
 
+    checkHeaders({ "idempotency-key": options.idempotencyKey ?? "", ...options.headers });
     const headers = Object.fromEntries(new Headers(options.headers));
     if (acceptsKey) headers["idempotency-key"] ??= options.idempotencyKey ?? randomKey();
     if (mediaType) headers["content-type"] ??= mediaType;
@@ -207,13 +217,13 @@ export class BaseClient {
       const headers = { ...(token && { authorization: `Bearer ${token}` }), ...request.headers };
       return this.#sender.send(path, { ...request, headers }, options);
     };
-    if (!this.#tokens.token) await this.#tokens.renew?.();
+    if (!this.#tokens.token) await this.#tokens.renew?.(options);
     const { token } = this.#tokens;
     try {
       return await sendWith(token);
     } catch (error) {
       if (!(error instanceof AuthenticationError && this.#tokens.renew)) throw error;
-      if (this.#tokens.token === token) await this.#tokens.renew();
+      if (this.#tokens.token === token) await this.#tokens.renew(options);
       return sendWith(this.#tokens.token);
     }
   }
@@ -229,7 +239,15 @@ async function encode({ mediaType, query, body }: Operation, params: object) {
   }
   const search = `${pairs}` && `?${pairs}`;
   if (!mediaType) return { search };
-  return { search, body: /[/+]json$/.test(mediaType) ? JSON.stringify(body ?? fields) : await bytesOf(body as Blob) };
+  return { search, body: /[/+]json$/.test(mediaType) ? toJson(body ?? fields) : await bytesOf(body as Blob) };
+}
+
+/** `JSON.stringify` alone turns NaN and Infinity into `null`, which erases a field. */
+function toJson(body: unknown): string {
+  return JSON.stringify(body, (name, value) => {
+    if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`"${name}" must be a finite number`);
+    return value;
+  });
 }
 
 // React Native has neither `Blob.arrayBuffer` nor `crypto.randomUUID`.

@@ -8,6 +8,8 @@ import { errorFrom, NetworkError, RequestError } from "./errors";
 const NOT_PROCESSED = ["draining", "not_ready", "rate_limited"];
 /** The codes with which Node.js reports that no connection was made. Browsers do not tell. */
 const NOT_CONNECTED = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"];
+/** A timer with a longer delay fires at once. */
+const TIMER_MAX_MS = 2 ** 31 - 1;
 
 export interface Timeouts {
   /** The time limit of one attempt, in milliseconds. Defaults to 60 seconds. */
@@ -16,10 +18,20 @@ export interface Timeouts {
   retryForMs?: number;
 }
 
-export interface SendOptions extends Timeouts {
+export interface Limits extends Timeouts {
+  signal?: AbortSignal;
+}
+
+export interface SendOptions extends Limits {
   /** Whether sending the request twice has the same effect as sending it once. */
   isRepeatable: boolean;
-  signal?: AbortSignal;
+}
+
+/** Throws a `TypeError` for an invalid value. The error of `fetch` would look like an outage, and can quote a secret. */
+export function checkHeaders(headers: Record<string, string>): void {
+  for (const [name, value] of Object.entries(headers)) {
+    if (/[^\t -~]/.test(value)) throw new TypeError(`the ${name} header must contain only printable ASCII characters`);
+  }
 }
 
 /** Sends requests to a cluster, with retries and failover. */
@@ -35,6 +47,7 @@ export class Sender {
   /** Returns a successful response. Throws a `RequestError`, or the signal's reason. */
   async send(path: string, request: PlainRequest, options: SendOptions): Promise<Response> {
     const { signal, timeoutMs = this.#defaults.timeoutMs, retryForMs = this.#defaults.retryForMs } = options;
+    checkHeaders(request.headers);
     let deadline: number | undefined;
     for (let attempt = 0; ; attempt++) {
       throwIfAborted(signal);
@@ -56,7 +69,7 @@ export class Sender {
   async #attempt(node: string, path: string, request: PlainRequest, timeoutMs: number, signal?: AbortSignal) {
     const controller = new AbortController();
     const abort = () => controller.abort();
-    const cancelTimeout = after(timeoutMs, abort);
+    const cancelTimeout = after(Math.min(timeoutMs, TIMER_MAX_MS), abort);
     signal?.addEventListener("abort", abort);
     try {
       const response = await this.#nodes.fetch(node, path, request, controller.signal);

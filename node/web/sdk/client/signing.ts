@@ -16,7 +16,7 @@ export type RequestHeaders = Headers | Record<string, string | string[] | undefi
  * `body` must be exactly as it was received, and `secret` starts with `whsec_`. Throws a `SignatureError`.
  */
 export async function verifyWebhook(
-  body: string | Uint8Array,
+  body: string | Uint8Array | ArrayBuffer,
   headers: RequestHeaders,
   secret: string,
 ): Promise<Schemas["Event"][]> {
@@ -25,16 +25,21 @@ export async function verifyWebhook(
 
 /** Like `verifyWebhook`, for the request that a webhook bot receives. */
 export async function verifyBotRequest(
-  body: string | Uint8Array,
+  body: string | Uint8Array | ArrayBuffer,
   headers: RequestHeaders,
   secret: string,
 ): Promise<Schemas["BotRequest"]> {
   return (await verify(body, headers, secret)) as Schemas["BotRequest"];
 }
 
-async function verify(body: string | Uint8Array, headers: RequestHeaders, secret: string): Promise<unknown> {
+async function verify(
+  body: string | Uint8Array | ArrayBuffer,
+  headers: RequestHeaders,
+  secret: string,
+): Promise<unknown> {
   if (!/^whsec_.{32,}/.test(secret)) throw new TypeError("the secret must be whsec_ and at least 24 bytes in Base64");
-  if (typeof body !== "string" && !ArrayBuffer.isView(body)) throw new TypeError("pass the raw body, not parsed JSON");
+  const isBinary = body instanceof ArrayBuffer || ArrayBuffer.isView(body);
+  if (typeof body !== "string" && !isBinary) throw new TypeError("pass the raw body, not parsed JSON");
   const text = typeof body === "string" ? body : new TextDecoder().decode(body);
   const timestamp = header(headers, "webhook-timestamp");
   if (!/^\d+$/.test(timestamp) || Math.abs(Date.now() / 1000 - Number(timestamp)) > TOLERANCE_S) {

@@ -119,7 +119,10 @@ class BaseClient(Namespace):
 
         Raises:
             ApiError: The file was refused, or the cluster stayed unavailable.
+            TypeError: `content` is a string.
         """
+        if isinstance(content, str):
+            raise TypeError("content must be bytes: encode the string first")
         create = Operation("POST", f"/v1/conversations/{segment(conversation)}/files", accepts_key=True)
         params = {"name": name, "private": private, "staged": staged}
         created = await self._sender.call(create, params, {"headers": {**TUS, "upload-length": str(len(content))}})

@@ -1,5 +1,6 @@
 """Sends requests to a cluster, with authentication, retries and failover."""
 
+import math
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -8,7 +9,16 @@ import httpx
 
 from .._concurrency import AsyncLock, AsyncTokenProvider, async_sleep
 from .._errors import ApiError, AuthenticationError, NetworkError, ServerError, error_from
-from .._requests import ClientCredentials, Operation, Paging, Request, RequestOptions, access_token_request, segment
+from .._requests import (
+    ClientCredentials,
+    Operation,
+    Paging,
+    Request,
+    RequestOptions,
+    access_token_request,
+    check_header,
+    segment,
+)
 from .._retries import NodePool, Retries, is_outage
 from .._version import __version__
 
@@ -74,22 +84,35 @@ class Sender:
         """Authenticates a request, and repeats it once with a new token if the current one is refused."""
         if self.credential is None or isinstance(self.credential, str):
             return await self._retry(request, self.credential, options)
-        token = self._token or await self._renew(self.credential, refused=None)
+        token = self._token or await self._renew(self.credential, options, refused=None)
         try:
             return await self._retry(request, token, options)
         except AuthenticationError:
-            token = await self._renew(self.credential, refused=token)
+            token = await self._renew(self.credential, options, refused=token)
         return await self._retry(request, token, options)
 
-    async def _renew(self, source: ClientCredentials | AsyncTokenProvider, refused: str | None) -> str | None:
-        async with self._renewal:
-            if self._token != refused:
+    async def _renew(
+        self, source: ClientCredentials | AsyncTokenProvider, options: RequestOptions, refused: str | None
+    ) -> str | None:
+        if not isinstance(source, ClientCredentials):
+            async with self._renewal:
+                if self._token == refused:
+                    self._token = await source()
                 return self._token
-            if isinstance(source, ClientCredentials):
-                self._token = parse(await self._retry(access_token_request(source), None, {}))["access_token"]
-            else:
-                self._token = await source()
-            return self._token
+        request = access_token_request(source)
+        retries = Retries(request.is_repeatable, options.get("retry_for", self.retry_for))
+        while True:
+            try:
+                # The lock covers one attempt, so that a call does not wait for the longer retries of another.
+                async with self._renewal:
+                    if self._token == refused:
+                        response = await self._retry(request, None, {**options, "retry_for": 0})
+                        self._token = parse(response)["access_token"]
+                    return self._token
+            except ApiError as error:
+                if (delay := retries.delay_after(error)) is None:
+                    raise
+            await async_sleep(delay)
 
     async def _retry(self, request: Request, token: str | None, options: RequestOptions) -> httpx.Response:
         retries = Retries(request.is_repeatable, options.get("retry_for", self.retry_for))
@@ -109,13 +132,16 @@ class Sender:
         headers = {"user-agent": f"kaiwa-python/{__version__}"}
         if token:
             headers["authorization"] = f"Bearer {token.strip()}"
+            check_header("authorization", headers["authorization"])
         try:
             response = await self.http.request(
                 request.method,
                 node + request.path,
                 headers=headers | request.headers,
                 content=request.content,
-                timeout=httpx.Timeout(timeout, connect=min(timeout, CONNECT_TIMEOUT_S)),
+                timeout=httpx.Timeout(
+                    None if timeout == math.inf else timeout, connect=min(timeout, CONNECT_TIMEOUT_S)
+                ),
             )
         except httpx.LocalProtocolError:
             # The original message can contain the credential.

@@ -142,7 +142,11 @@ def backup_restores_with_existing_secrets(release):
     release.back_up("last")
     release.uninstall()
     run("kubectl", "delete", "pvc", "--selector=app.kubernetes.io/instance=kaiwa")
+    trial = ["helm", "install", "kaiwa", CHART, "--dry-run=server", f"--set=restore.location={BACKUP}"]
+    assert release.first_secrets[0]["backup-key"] in run(*trial), "a restore must use the keys that the old release left"
     run("kubectl", "delete", "secret", "kaiwa-keys", "kaiwa-ca")
+    with refused("keys.existingSecret"):
+        run(*trial)
     release.api.call("POST", "secrets", {"metadata": {"name": "own-keys"}, "data": release.first_secrets[0]})
     key, certificate = release.folder / "ca.key", release.folder / "ca.pem"
     run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=kaiwa", "-days", "3650", "-keyout", key, "-out", certificate)

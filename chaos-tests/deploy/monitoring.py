@@ -43,18 +43,46 @@ def alert_tests(labels):
         for case in test["alert_rule_test"]:
             for alert in case.get("exp_alerts", []):
                 alert["exp_labels"] |= labels
+    tests["tests"] += missing_pod_tests(labels)
     return tests
+
+
+def missing_pod_tests(labels):
+    """Returns tests for a release of five pods, next to a healthy release that must not hide the missing ones."""
+    page = "docs/operators/kubernetes.md"
+    assert "# Missing pods\n" in (ROOT / page).read_text(), "the runbook is missing"
+
+    def expect(name, fires, summary, **extra):
+        alert = {"exp_labels": labels | extra, "exp_annotations": {"summary": summary, "runbook": f"{page}#missing-pods"}}
+        return {"eval_time": "10m", "alertname": name, "exp_alerts": [alert] if fires else []}
+
+    def targets(pods, release):
+        return [with_labels({"series": f'up{{job="kaiwa",instance="{index}"}}', "values": pod}, release) for index, pod in enumerate(pods)]
+
+    up, down, gone, restarting = "1x10", "0x10", "1 stale", "1x8 stale"
+    cases = [([up] * 4 + [down], 5), ([restarting] * 5, 5), ([up] * 4, 4), ([gone] * 5, 0), ([], 0)]
+    return [
+        {
+            "interval": "1m",
+            "input_series": targets(pods, labels) + targets([up] * 5, labels | {"helm_release": "other"}),
+            "alert_rule_test": [
+                expect("KaiwaPodsMissing", found < 5, f"Prometheus finds {found} of 5 pods", severity="ticket"),
+                expect("KaiwaAllPodsMissing", found == 0, "Prometheus finds no pods", severity="page", job="kaiwa"),
+            ],
+        }
+        for pods, found in cases
+    ]
 
 
 def main():
     enabled = {"enabled": True, "labels": {"release": "prometheus"}}
-    resources = render({"serviceMonitor": enabled, "prometheusRule": enabled})
+    resources = render({"replicas": 5, "serviceMonitor": enabled, "prometheusRule": enabled})
     by_kind = {resource["kind"]: resource for resource in resources}
     monitor, rules = by_kind["ServiceMonitor"], by_kind["PrometheusRule"]
     validate(monitor)
     validate(rules)
-    fewer = str(render({"prometheusRule": {"enabled": True, "disabled": ["KaiwaNodeDown"]}}))
-    assert "KaiwaNodeDown" not in fewer and "KaiwaNodeNotReady" in fewer
+    fewer = str(render({"prometheusRule": {"enabled": True, "disabled": ["KaiwaNodeDown", "KaiwaPodsMissing"]}}))
+    assert "KaiwaNodeDown" not in fewer and "KaiwaPodsMissing" not in fewer and "KaiwaNodeNotReady" in fewer
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "alerts.yml").write_text(yaml.safe_dump(rules["spec"]))
         Path(folder, "tests.yml").write_text(yaml.safe_dump(alert_tests(target_labels(monitor, resources))))

@@ -135,6 +135,7 @@ backup:
       memory: 256Mi
 
 # Creates the cluster from a backup, with the credentials of backup.existingSecret. It has no effect on an existing cluster.
+# It needs the old cluster's keys: keys.existingSecret, or the generated secret that `helm uninstall` kept.
 restore:
   location: ""
   # A time such as 2026-12-30T09:15:00Z, for a point-in-time restore.

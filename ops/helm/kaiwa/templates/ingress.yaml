@@ -1,10 +1,14 @@
 {{- if .Values.ingress.enabled }}
-{{- $host := (urlParse .Values.publicUrl).hostname }}
+{{- $host := (urlParse .Values.publicUrl).hostname | lower }}
+{{- $label := "[a-z0-9]([-a-z0-9]*[a-z0-9])?" }}
+{{- if or (regexMatch "^[0-9.]+$" $host) (not (regexMatch (printf `^%s(\.%s)*$` $label $label) $host)) }}
+{{- fail (printf "an Ingress needs a DNS name, but the host of publicUrl is %q; change it, or use service.type instead of ingress.enabled" $host) }}
+{{- end }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ include "kaiwa.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaiwa.labels" . | nindent 4 }}
   {{- with .Values.ingress.annotations }}

@@ -7,7 +7,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "kaiwa.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaiwa.labels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}
@@ -15,7 +15,8 @@ metadata:
     {{- end }}
 spec:
   groups:
-    {{- range (.Files.Get "files/alerts.yml" | fromYaml).groups | required "files/alerts.yml must link to ops/prometheus/alerts.yml" }}
+    {{- $standard := (.Files.Get "files/alerts.yml" | fromYaml).groups | required "files/alerts.yml must link to ops/prometheus/alerts.yml" }}
+    {{- range tpl (.Files.Get "files/pod-alerts.yml") . | fromYaml | append $standard }}
     {{- $rules := list }}
     {{- range .rules }}
     {{- if not (has .alert $.Values.prometheusRule.disabled) }}

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "kaiwa.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaiwa.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
@@ -18,7 +18,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "kaiwa.fullname" . }}-nodes
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "kaiwa.labels" . | nindent 4 }}
     app.kubernetes.io/component: node

@@ -825,8 +825,12 @@ def events_rejected(cluster):
     # A webhook dead-letters its oldest events when those of more than 150 conversations are failing.
     begin_and_close(cluster, "visitor-rejected", 160)
     yield
-    webhooks = cluster.nodes[0].ask("GET", f"{tenant}/webhooks")["webhooks"]
-    assert webhooks[0]["dead_lettered"] > 0, webhooks
+
+    def webhook():
+        return cluster.nodes[0].ask("GET", f"{tenant}/webhooks")["webhooks"][0]
+
+    # The status shows the last checkpoint, which lags behind the metric.
+    assert until(lambda: webhook()["dead_lettered"] > 0, FIRES_WITHIN) is not None, webhook()
     cluster.nodes[0].ask("DELETE", f"{tenant}/resources/webhook/rejecting")
     receiver.shutdown()
 

@@ -419,6 +419,13 @@ pub fn restore_with(
     }
     let shards: BTreeSet<ShardId> = begun.keys().copied().collect();
     let mut last = Vec::new();
+    for &shard in &shards {
+        identity.prepare(shard)?;
+        // An interrupted restore leaves no entries, so these belong to a node that has lost its identity file.
+        if (environment.open_log)(shard)?.state()?.last.is_some() {
+            return Err(RestoreError::NotEmpty);
+        }
+    }
     for (shard, streams) in begun {
         last.push(restore_shard(
             config,
@@ -442,11 +449,18 @@ pub fn restore_with(
     identity.set(identity::Membership {
         node: config.node,
         cluster,
-        shards,
+        shards: shards.clone(),
         nodes: nodes.clone(),
         remote_shards: BTreeSet::new(),
         sites: Default::default(),
     })?;
+    // The first start would purge the logs too. Until then, nothing would show that they depend on a snapshot.
+    for shard in shards {
+        if let Some(position) = (environment.open_snapshots)(shard)?.newest()? {
+            let log = (environment.open_log)(shard)?;
+            flushed(|done| log.purge(position, done))?;
+        }
+    }
     Ok(cluster)
 }
 
@@ -553,8 +567,9 @@ fn restore_shard(
 ) -> Result<(Timeline, u64, u64), RestoreError> {
     let snapshots = (environment.open_snapshots)(shard)?;
     // An interrupted restore may have left rows, and a snapshot of a later time.
-    environment.rows.clear(shard)?;
+    // The snapshot goes first, because a snapshot without its rows counts as lost data.
     snapshots.remove_all()?;
+    environment.rows.clear(shard)?;
     let stores = (&*environment.rows, &*snapshots);
     let base = import_streams(stores, shard, streams, part.as_deref(), config.reads)?;
     let invalid = |why: &str| RestoreError::Invalid(format!("{why} for shard {shard}"));

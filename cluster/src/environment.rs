@@ -47,6 +47,15 @@ pub trait SnapshotFiles: Send + Sync + 'static {
     ///
     /// Returns an error if the temporary file cannot be created.
     fn spool(&self) -> io::Result<Box<dyn Spool>>;
+    /// Checks that a snapshot replaces the entries up to `purged`, which the log no longer has, unless a resync is
+    /// pending. The default implementation is for storage that cannot lose files, and checks nothing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if there is no such snapshot.
+    fn check_covers(&self, _purged: Option<LogPosition>) -> io::Result<()> {
+        Ok(())
+    }
     /// Deletes all snapshots except the newest.
     ///
     /// # Errors
@@ -112,7 +121,10 @@ pub trait Spool: Write + Send {
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>>;
 }
 
-/// A small, atomically replaced file that records which cluster this node belongs to.
+/// A small, atomically replaced file that records which cluster this node belongs to, and which shards it has logs for.
+///
+/// A shard's log is created before the file lists the shard, and is never deleted. A listed shard without a log has
+/// therefore lost it. The provided methods are for storage that cannot lose files, and do nothing.
 pub trait IdentityFile: Send + Sync + 'static {
     /// Returns the content that was last saved, or `None` if the file does not exist.
     ///
@@ -126,9 +138,34 @@ pub trait IdentityFile: Send + Sync + 'static {
     ///
     /// Returns an error if the file cannot be written or synced.
     fn save(&self, bytes: &[u8]) -> io::Result<()>;
+    /// Durably creates an empty log for `shard`, unless it has one. Never call it for a shard whose log may have been
+    /// used and lost.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a disk operation fails.
+    fn create_log(&self, _shard: ShardId) -> io::Result<()> {
+        Ok(())
+    }
+    /// Checks that the log of a listed shard still exists, without changing it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the log is missing.
+    fn check_log(&self, _shard: ShardId) -> io::Result<()> {
+        Ok(())
+    }
+    /// Checks that a node without this file is new.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a log has a vote or an entry.
+    fn check_unused(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
-/// A function that opens a shard's Raft log.
+/// A function that opens a shard's Raft log, which [`IdentityFile::create_log`] must have created.
 pub type OpenLog = Arc<dyn Fn(ShardId) -> io::Result<Arc<dyn LogEngine>> + Send + Sync>;
 /// A function that opens a shard's snapshot storage.
 pub type OpenSnapshots = Arc<dyn Fn(ShardId) -> io::Result<Arc<dyn SnapshotFiles>> + Send + Sync>;

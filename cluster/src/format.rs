@@ -17,6 +17,11 @@ const FILE: &str = "format";
 /// The file and subdirectory names that mark a data directory as nonempty. If any of them exists, a node has stored
 /// data there.
 const DATA: [&str; 3] = ["identity", "rows", "shards"];
+/// The magic number at the start of the identity file. A CRC-32 of the content follows it.
+///
+/// It also keeps old builds (data format 1) from using a newer data directory. Those builds do not check the
+/// directory's format, but they refuse to start with an unknown magic number.
+pub(crate) const IDENTITY_MAGIC: &[u8; 4] = b"KAI2";
 
 /// Checks that a build with data format `format` may use the data directory `dir`, without modifying it.
 ///
@@ -51,6 +56,12 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
             text.trim().parse().map(Some).map_err(invalid)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            // Every build that writes such an identity has recorded its format first.
+            if fs::read(dir.join("identity")).is_ok_and(|identity| identity.starts_with(IDENTITY_MAGIC)) {
+                let why = "the file is missing: copy it from another node of this cluster, or from a new data directory \
+                    of the build that last ran here";
+                return Err(in_file(io::Error::new(io::ErrorKind::InvalidData, why)));
+            }
             Ok(DATA.iter().any(|name| dir.join(name).exists()).then_some(UNRECORDED))
         }
         Err(error) => Err(in_file(error)),

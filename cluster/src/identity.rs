@@ -9,16 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::environment::IdentityFile;
+use crate::format::IDENTITY_MAGIC as MAGIC;
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{NodeId, PeerAddress};
 
-/// The magic number at the start of the identity file. A CRC-32 of the content follows it.
-///
-/// It also keeps old builds (data format 1) from using a newer data directory. Those builds do not check the
-/// directory's format, but they refuse to start with an unknown magic number.
-const MAGIC: &[u8; 4] = b"KAI2";
 const MAX_BYTES: usize = 1 << 20;
 
 /// The content of a node's identity file: its own ID, its cluster's ID, and the cluster's shards and nodes.
@@ -26,7 +22,7 @@ const MAX_BYTES: usize = 1 << 20;
 pub(crate) struct Membership {
     pub(crate) node: NodeId,
     pub(crate) cluster: ClusterId,
-    /// All shards of the cluster.
+    /// All shards of the cluster. Each has a log on this node, which for a remote shard only preserves the vote.
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
     /// The shards that have no replica on this node.
@@ -69,6 +65,27 @@ impl Identity {
         })
     }
 
+    /// Checks that every listed shard still has its log or, without an identity, that no log has been used.
+    pub(crate) fn check_logs(&self) -> io::Result<()> {
+        match self.get() {
+            Some(known) => known.shards.iter().try_for_each(|shard| self.file.check_log(*shard)),
+            None => self.file.check_unused(),
+        }
+    }
+
+    /// Creates the log of a shard that is about to be listed. Does nothing if it is listed, so that a lost log is never
+    /// replaced with an empty one.
+    pub(crate) fn prepare(&self, shard: ShardId) -> io::Result<()> {
+        self.create_unlisted(self.known.lock().as_ref(), shard)
+    }
+
+    fn create_unlisted(&self, known: Option<&Membership>, shard: ShardId) -> io::Result<()> {
+        match known.is_some_and(|known| known.shards.contains(&shard)) {
+            true => Ok(()),
+            false => self.file.create_log(shard),
+        }
+    }
+
     pub(crate) fn get(&self) -> Option<Membership> {
         self.known.lock().clone()
     }
@@ -103,6 +120,9 @@ impl Identity {
 
     fn replace(&self, known: &mut Option<Membership>, wanted: Membership) -> io::Result<()> {
         if known.as_ref() != Some(&wanted) {
+            for &shard in &wanted.shards {
+                self.create_unlisted(known.as_ref(), shard)?;
+            }
             let content = codec::encode(&wanted);
             let mut bytes = MAGIC.to_vec();
             bytes.extend_from_slice(&crc32fast::hash(&content).to_le_bytes());
@@ -127,7 +147,11 @@ fn checked(bytes: &[u8]) -> Result<&[u8], String> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use super::*;
+    use crate::environment::disk::IdentityOnDisk;
 
     #[derive(Default)]
     struct InMemory(Mutex<Option<bytes::Bytes>>);
@@ -165,6 +189,38 @@ mod tests {
         let again = Identity::load(file).unwrap().get().unwrap();
         assert_eq!(again.held().collect::<Vec<_>>(), [ShardId(0)]);
         assert_eq!(Some(again), identity.get());
+    }
+
+    fn on_disk(data: &Path) -> Identity {
+        let folder = data.to_owned();
+        Identity::load(Arc::new(IdentityOnDisk { folder })).unwrap()
+    }
+
+    #[test]
+    fn lost_vote_of_a_released_replica_is_refused() {
+        let data = tempfile::tempdir().unwrap();
+        let identity = on_disk(data.path());
+        identity.set(membership()).unwrap();
+        identity.change(|known| known.remote_shards.insert(ShardId(1))).unwrap();
+        identity.check_logs().unwrap();
+        fs::remove_dir_all(data.path().join("shards/1")).unwrap();
+        // None of these may replace the log with an empty one.
+        identity.prepare(ShardId(1)).unwrap();
+        identity.change(|known| known.remote_shards.clear()).unwrap();
+        identity.change(|known| known.shards.insert(ShardId(2))).unwrap();
+        let error = on_disk(data.path()).check_logs().unwrap_err().to_string();
+        assert!(error.contains("shards/1/log"), "{error}");
+    }
+
+    #[test]
+    fn crash_while_joining_is_not_mistaken_for_lost_data() {
+        let data = tempfile::tempdir().unwrap();
+        on_disk(data.path()).prepare(ShardId(0)).unwrap();
+        fs::create_dir_all(data.path().join("shards/1/log/wal")).unwrap();
+        let identity = on_disk(data.path());
+        identity.check_logs().unwrap();
+        identity.set(membership()).unwrap();
+        on_disk(data.path()).check_logs().unwrap();
     }
 
     #[test]

@@ -68,9 +68,17 @@ pub struct SurvivingLog {
 pub fn inspect(config: &Config) -> Result<BTreeMap<ShardId, SurvivingLog>, RecoveryError> {
     let environment = Environment::open(config)?;
     let known = Identity::load(environment.identity.clone())?.get();
-    let known = known.ok_or(RecoveryError::NoCluster)?;
+    surviving_logs(&environment, &known.ok_or(RecoveryError::NoCluster)?)
+}
+
+/// Reads the log of each local replica. Fails if a replica has lost its log or its snapshot.
+fn surviving_logs(
+    environment: &Environment,
+    known: &identity::Membership,
+) -> Result<BTreeMap<ShardId, SurvivingLog>, RecoveryError> {
     let left = known.held().map(|shard| {
         let state = (environment.open_log)(shard)?.state()?;
+        (environment.open_snapshots)(shard)?.check_covers(state.purged)?;
         let index = |at: Option<LogPosition>| at.map_or(0, |at| at.index);
         let left = SurvivingLog {
             last_index: index(state.last),
@@ -123,6 +131,8 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
             .collect();
         return Err(RecoveryError::Partial(lacking.join(", ")));
     }
+    // No shard may be changed unless all are intact.
+    surviving_logs(&environment, &known)?;
     let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);
     for &shard in &known.shards {
         let newest = (environment.open_snapshots)(shard)?.newest()?;
@@ -173,6 +183,11 @@ pub fn set_aside_diverged(data_dir: &Path, also: &[&str]) -> io::Result<Option<P
             fs::copy(data_dir.join(name), aside.join(name))?;
             fs::File::open(aside.join(name))?.sync_all()?;
         }
+        // With the rows already moved, `shards` can only hold the empty logs of an interrupted attempt.
+        let (shards, is_moved) = (data_dir.join("shards"), aside.join("shards").try_exists()?);
+        if is_moved && shards.try_exists()? && !data_dir.join("rows").try_exists()? {
+            fs::remove_dir_all(shards)?;
+        }
         for name in ["shards", "rows"].iter().chain(also) {
             if data_dir.join(name).try_exists()? {
                 fs::rename(data_dir.join(name), aside.join(name))?;
@@ -194,17 +209,21 @@ pub fn set_aside_diverged(data_dir: &Path, also: &[&str]) -> io::Result<Option<P
 ///
 /// Returns an error if `set_aside` fails or the identity cannot be saved.
 pub fn reset_for_rejoin<T>(
-    identity: Arc<dyn IdentityFile>,
+    file: Arc<dyn IdentityFile>,
     set_aside: impl FnOnce(u64) -> io::Result<T>,
 ) -> io::Result<Option<T>> {
     // The start that follows reports an unreadable identity, after it has checked the data format.
-    let Ok(identity) = Identity::load(identity) else {
+    let Ok(identity) = Identity::load(file.clone()) else {
         return Ok(None);
     };
     let Some(Phase::Fenced { by, rejoin: true }) = identity.get().map(|known| known.sites.phase) else {
         return Ok(None);
     };
     let result = set_aside(by.epoch.number)?;
+    // The shards stay listed, so the next start expects their logs.
+    for &shard in by.starts.keys() {
+        file.create_log(shard)?;
+    }
     identity.change(|known| {
         // The promotion may have lost the addition of a shard.
         known.shards = by.starts.keys().copied().collect();
@@ -223,4 +242,70 @@ pub fn diverged_dirs(data_dir: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = diverged.map(|entry| entry.path()).collect();
     paths.sort();
     paths
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::sites::PromotionReport;
+    use crate::sites::plan::{Epoch, Plan, ShardStart};
+
+    fn marked_for_rejoin() -> identity::Membership {
+        let start = ShardStart {
+            at: LogPosition::default(),
+            members: BTreeMap::new(),
+        };
+        let by = Box::new(Plan {
+            epoch: Epoch {
+                number: 1,
+                by: NodeId(2),
+            },
+            report: PromotionReport {
+                site: "west".to_owned(),
+                epoch: 1,
+                at_ms: 0,
+                witnessed: true,
+                nodes: BTreeSet::new(),
+                missing_nodes: BTreeSet::new(),
+                shards: BTreeMap::new(),
+            },
+            starts: BTreeMap::from([(ShardId(0), start.clone()), (ShardId(1), start)]),
+            history: Vec::new(),
+        });
+        identity::Membership {
+            node: NodeId(1),
+            cluster: ClusterId(7),
+            shards: BTreeSet::from([ShardId(0)]),
+            nodes: BTreeMap::new(),
+            remote_shards: BTreeSet::new(),
+            sites: SiteState {
+                phase: Phase::Fenced { by, rejoin: true },
+                ..SiteState::default()
+            },
+        }
+    }
+
+    #[test]
+    fn interrupted_rejoin_is_not_mistaken_for_lost_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path();
+        let load = || {
+            let folder = data.to_owned();
+            Identity::load(Arc::new(IdentityOnDisk { folder })).unwrap()
+        };
+        load().set(marked_for_rejoin()).unwrap();
+        fs::write(data.join("format"), "2").unwrap();
+        fs::create_dir(data.join("rows")).unwrap();
+        fs::write(data.join("shards/0/diverged"), "").unwrap();
+        let fenced = fs::read(data.join("identity")).unwrap();
+        // Putting the identity back equals a crash just before it was saved.
+        for _ in 0..2 {
+            fs::write(data.join("identity"), &fenced).unwrap();
+            let aside = set_aside_diverged(data, &[]).unwrap().unwrap();
+            assert!(aside.join("shards/0/diverged").exists() && !data.join("shards/0/diverged").exists());
+            load().check_logs().unwrap();
+        }
+    }
 }

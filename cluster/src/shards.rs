@@ -318,6 +318,8 @@ impl Inner {
         if snapshots.is_resync_pending()?.is_some() {
             return Err(StartError::ResyncPending);
         }
+        // Without the snapshot, openraft may take an empty state for the result of the purged entries.
+        snapshots.check_covers(engine.state()?.purged)?;
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
         // A slow clock must not date an entry before the promotion that it follows.
         let promoted_at_ms = self.site_state(|state| state.plan.as_ref().map_or(0, |plan| plan.report.at_ms));
@@ -409,8 +411,9 @@ impl Shards {
     ///
     /// # Errors
     ///
-    /// Returns an error if the configuration is invalid, the data directory belongs to another node or has an
-    /// incompatible format, or the storage, the peer listener or a replica cannot be opened.
+    /// Returns an error if the configuration is invalid, the data directory belongs to another node, has an
+    /// incompatible format or has lost a part of a replica, or the storage, the peer listener or a replica cannot be
+    /// opened.
     pub async fn start(
         config: Config,
         factory: StateMachineFactory,
@@ -465,6 +468,7 @@ impl Shards {
                 "this node is configured as node {node}, but the data directory belongs to node {disk}"
             )));
         }
+        identity.check_logs()?;
         let router = Arc::new(Router::default());
         let links = (environment.connect)(router.clone())?;
         let sites = Sites::new(config.site.clone(), links.transport());

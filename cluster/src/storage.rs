@@ -36,6 +36,11 @@ use crate::state_machine::{Row, ShardId};
 /// Number of rows that [`RowStore::count`] reads per page.
 const COUNT_PAGE_ROWS: usize = 1_000;
 
+/// The instructions for the operator of a node whose data cannot be rebuilt locally.
+pub(crate) const REPLACE_NODE: &str = "remove this node from the cluster with `kaiwa cluster remove-node`, empty its data \
+    directory, and let it rejoin under a new node id. If there are no other nodes, or they cannot regain a quorum, run \
+    `kaiwa cluster recover` on an intact node or `kaiwa restore` into an empty directory";
+
 /// Returns whether `error` was caused by a lack of disk space, disk quota or file descriptors.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || lacks_descriptors(error)
@@ -62,14 +67,24 @@ pub enum StorageError {
     /// The Raft log is damaged beyond an incomplete last write, so votes or acknowledged entries may be lost.
     #[error(
         "the log in {folder} is damaged ({reason}); it cannot be repaired in place, because votes and acknowledged \
-         entries may be missing: remove this node from the cluster, empty its data directory, and let it rejoin under a new \
-         node id"
+         entries may be missing: {REPLACE_NODE}"
     )]
     DamagedLog {
         /// The shard's log directory.
         folder: PathBuf,
         /// A description of the damage.
         reason: String,
+    },
+    /// A file or directory that the node had is gone, and cannot be rebuilt from the rest of its data.
+    #[error(
+        "{what} is missing from {path}, so this node may have lost votes or acknowledged data. If it was moved or is not \
+         mounted, put it back, but never use an older copy. Otherwise, {REPLACE_NODE}"
+    )]
+    Missing {
+        /// A description of the missing part.
+        what: String,
+        /// The directory that should contain it.
+        path: PathBuf,
     },
     /// Another process has locked the directory.
     #[error("{folder} is in use by another process")]
@@ -90,7 +105,7 @@ pub enum StorageError {
 impl From<StorageError> for io::Error {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
-            StorageError::DamagedLog { .. } => io::ErrorKind::InvalidData,
+            StorageError::DamagedLog { .. } | StorageError::Missing { .. } => io::ErrorKind::InvalidData,
             StorageError::InUse { .. } => io::ErrorKind::ResourceBusy,
             StorageError::Io { source, .. } => source.kind(),
         };

@@ -8,6 +8,8 @@ mod formats;
 mod full_disk;
 #[path = "three_nodes/harness.rs"]
 pub(crate) mod harness;
+#[path = "three_nodes/lost_files.rs"]
+mod lost_files;
 #[path = "three_nodes/moved.rs"]
 mod moved;
 #[path = "three_nodes/placing.rs"]

@@ -354,3 +354,27 @@ async fn deleted_index_is_rebuilt_from_the_archive_while_the_node_serves() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_archive_and_index_are_rebuilt_after_a_restart() {
+    let mut nodes = start(3).await;
+    let id = converse(&nodes, "hana").await;
+    seal(&nodes, 1).await;
+    until("the conversation is found", async || {
+        search(&nodes, "hello").await == Some(1)
+    })
+    .await;
+
+    nodes.cluster.kill(1).unwrap();
+    for part in ["archive", "search"] {
+        fs::remove_dir_all(nodes.dir().join("node-1").join(part)).unwrap();
+    }
+    nodes.cluster.start_node(1).unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    until("the segment is fetched", async || !objects(&nodes, 1).is_empty()).await;
+    until("the index is rebuilt", async || {
+        search(&nodes, "hello").await == Some(1)
+    })
+    .await;
+    assert!(is_readable(&nodes, "hana", &id).await);
+}

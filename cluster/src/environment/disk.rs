@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   <data>/format                the data format, written first
-//!   <data>/identity              the cluster ID and the local replicas
-//!   <data>/shards/<n>/log        the Raft log (raft-log)
+//!   <data>/identity              the cluster ID, the shards that have a log, and the local replicas
+//!   <data>/shards/<n>/log        the Raft log and vote (raft-log), kept after the replica has moved away
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
 //!   <data>/rows                  the row store (sled)
@@ -28,17 +28,19 @@ use super::{Blocking, Environment, IdentityFile, Links, Resync, SnapshotFiles, S
 use crate::config::Config;
 use crate::error::StartError;
 use crate::format::prepare_data_dir;
+use crate::scheduling::block_in_place;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::durable_file::{retry_on_fd_exhaustion, sync_dir};
+use crate::storage::durable_file::{replace, retry_on_fd_exhaustion, sync_dir};
 use crate::storage::log::WalLog;
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
-use crate::storage::{LogEngine, LogPosition, RowStore};
+use crate::storage::{LogEngine, LogPosition, LogState, REPLACE_NODE, RowStore, StorageError};
 use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 
+const IDENTITY: &str = "identity";
 /// The name of a marker file that records why the key-value store cannot be rebuilt. The node refuses to start while it
 /// exists. The marker is needed because the damaged store itself is moved aside.
 const ROWS_LOST: &str = "rows-lost";
@@ -66,7 +68,7 @@ impl Environment {
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
             open_log: Arc::new(move |shard| {
-                let log = WalLog::open(&shard_dir(&log_data, shard).join("log"))?;
+                let log = WalLog::open_existing(&log_dir(&log_data, shard))?;
                 Ok(Arc::new(log) as Arc<dyn LogEngine>)
             }),
             open_snapshots: Arc::new(move |shard| {
@@ -99,10 +101,36 @@ fn shard_dir(data: &Path, shard: ShardId) -> PathBuf {
     data.join("shards").join(shard.to_string())
 }
 
+fn log_dir(data: &Path, shard: ShardId) -> PathBuf {
+    shard_dir(data, shard).join("log")
+}
+
+/// Returns the shards whose log was created completely and is still there.
+fn shards_with_logs(data: &Path) -> io::Result<Vec<ShardId>> {
+    let dirs = match fs::read_dir(data.join("shards")) {
+        Ok(dirs) => dirs.collect::<io::Result<Vec<_>>>()?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let shards = dirs
+        .iter()
+        .filter_map(|dir| dir.file_name().to_str()?.parse().ok().map(ShardId));
+    Ok(shards.filter(|shard| WalLog::exists(&log_dir(data, *shard))).collect())
+}
+
+fn missing_identity(data: &Path) -> io::Error {
+    let missing = StorageError::Missing {
+        what: format!("the file `{IDENTITY}`"),
+        path: data.to_owned(),
+    };
+    let why = format!("{missing}. If a restore into this directory was interrupted, run it again");
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
 /// Opens the node's on-disk key-value store (the row store).
 ///
-/// If the store is damaged, it is moved aside together with the snapshots that depend on it. Its data is then rebuilt
-/// by replaying the Raft logs. Opening fails if a log has already purged entries that the replay needs.
+/// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
+/// rebuilt by replaying the Raft logs. Opening fails if a log lacks entries that the replay needs.
 fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     let mark = data.join(ROWS_LOST);
     let must_be_replaced = |why: String| StartError::Storage(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -120,34 +148,33 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
             (rows, Some(reason))
         }
     };
-    let shards = match fs::read_dir(data.join("shards")) {
-        Ok(shards) => shards.collect::<io::Result<Vec<_>>>()?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
-    for dir in shards {
-        let Some(shard) = dir.file_name().to_str().and_then(|name| name.parse().ok()).map(ShardId) else {
-            continue;
-        };
-        if dir.path().join(RESYNC_MARKER).exists() {
+    // A new cluster would reuse the log indexes of these rows.
+    if !rows.is_empty() && !data.join("shards").try_exists()? && !data.join(IDENTITY).try_exists()? {
+        return Err(missing_identity(data).into());
+    }
+    for shard in shards_with_logs(data)? {
+        let dir = shard_dir(data, shard);
+        if dir.join(RESYNC_MARKER).exists() {
             continue;
         }
-        let snapshots = SnapshotStore::open(&dir.path().join("snapshots"), shard).map_err(io::Error::from)?;
+        let snapshots = SnapshotStore::open(&dir.join("snapshots"), shard).map_err(io::Error::from)?;
         let newest = snapshots.latest().map_or(0, |newest| newest.meta.position.index);
         if lost.is_none() && rows.durable_index(shard)? >= newest {
             continue;
         }
-        snapshots.quarantine_all()?;
-        let log = WalLog::open(&dir.path().join("log")).map_err(io::Error::from)?;
-        if log.state()?.purged.is_some() {
+        let log = WalLog::open_existing(&log_dir(data, shard)).map_err(io::Error::from)?;
+        let state = log.state()?;
+        // A snapshot from a leader or a backup is ahead of the log until the log is purged.
+        if state.purged.is_some() || state.last.map_or(0, |last| last.index) < newest {
             let reason = lost.clone().unwrap_or_else(|| "the row store is missing data".into());
             let why = format!(
-                "shard {shard}: {reason}, and the log no longer has the entries to rebuild it: remove this node from the \
-                 cluster, empty its data directory, and add it again under a new node id"
+                "{}: {reason}, and the log of shard {shard} no longer has the entries to rebuild it: {REPLACE_NODE}",
+                data.join("rows").display()
             );
             fs::write(&mark, &why)?;
             return Err(must_be_replaced(why));
         }
+        snapshots.quarantine_all()?;
     }
     Ok(Arc::new(ReopenedRows::new(data.join("rows"), rows)))
 }
@@ -204,6 +231,16 @@ impl SnapshotFiles for DirSnapshots {
             write,
         )?;
         self.store.prune(SNAPSHOTS_RETAINED)
+    }
+
+    fn check_covers(&self, purged: Option<LogPosition>) -> io::Result<()> {
+        let Some(purged) = purged else { return Ok(()) };
+        if self.newest()?.is_some_and(|newest| newest.index >= purged.index) || self.is_resync_pending()?.is_some() {
+            return Ok(());
+        }
+        let what = format!("an intact snapshot of the log up to entry {}", purged.index);
+        let path = self.folder.clone();
+        Err(StorageError::Missing { what, path }.into())
     }
 
     fn keep_newest(&self) -> io::Result<()> {
@@ -289,7 +326,7 @@ pub(crate) struct IdentityOnDisk {
 
 impl IdentityFile for IdentityOnDisk {
     fn load(&self) -> io::Result<Option<Bytes>> {
-        match fs::read(self.folder.join("identity")) {
+        match fs::read(self.folder.join(IDENTITY)) {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
@@ -297,12 +334,29 @@ impl IdentityFile for IdentityOnDisk {
     }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
-        let partial = self.folder.join("identity.partial");
-        let mut file = retry_on_fd_exhaustion(|| File::create(&partial))?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&partial, self.folder.join("identity"))?;
-        sync_dir(&self.folder)
+        replace(&self.folder, IDENTITY, bytes)
+    }
+
+    fn create_log(&self, shard: ShardId) -> io::Result<()> {
+        let folder = log_dir(&self.folder, shard);
+        if !WalLog::exists(&folder) {
+            block_in_place(|| WalLog::open(&folder).map(drop))?;
+        }
+        Ok(())
+    }
+
+    fn check_log(&self, shard: ShardId) -> io::Result<()> {
+        Ok(WalLog::check(&log_dir(&self.folder, shard))?)
+    }
+
+    fn check_unused(&self) -> io::Result<()> {
+        // A crash while joining a cluster leaves empty logs.
+        for shard in shards_with_logs(&self.folder)? {
+            if WalLog::open_existing(&log_dir(&self.folder, shard))?.state()? != LogState::default() {
+                return Err(missing_identity(&self.folder));
+            }
+        }
+        Ok(())
     }
 }
 

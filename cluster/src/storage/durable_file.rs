@@ -1,7 +1,7 @@
 //! File system helpers for durability: directory syncs, page cache eviction and fail-stop errors.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -34,6 +34,16 @@ pub(crate) fn retry_on_fd_exhaustion(open: impl Fn() -> io::Result<File>) -> io:
 /// Syncs a directory, which makes the creation, renaming and removal of its entries durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     open(dir)?.sync_all()
+}
+
+/// Atomically and durably creates or replaces the file `name` in `dir`.
+pub(crate) fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    let partial = dir.join(format!("{name}.partial"));
+    let mut file = retry_on_fd_exhaustion(|| File::create(&partial))?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    fs::rename(&partial, dir.join(name))?;
+    sync_dir(dir)
 }
 
 /// Durably creates a directory and any missing parents.

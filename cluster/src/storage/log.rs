@@ -9,26 +9,25 @@
 //!                 └── appended meanwhile: the next flush starts when this one ends
 //! ```
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak, mpsc};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
 use raft_log::api::raft_log_writer::RaftLogWriter;
+use raft_log::codeq::OffsetSize;
 
 use self::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
-use super::durable_file::{FailStop, create_directory, forget_cached, sync_dir};
+use self::segments::{CREATED_MARK, WAL_DIR};
+use super::durable_file::{FailStop, create_directory, forget_cached};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
 use crate::limits;
 
 type RaftLog = raft_log::RaftLog<WalTypes>;
-
-/// A marker file next to the WAL directory. It distinguishes a log whose files were lost from a new one.
-const CREATED_MARK: &str = "log-created";
 
 /// The write-ahead log that stores one shard's Raft entries and vote on disk.
 pub struct WalLog {
@@ -36,6 +35,9 @@ pub struct WalLog {
 }
 
 struct Shared {
+    folder: PathBuf,
+    /// The offset of the newest segment that the marker file names.
+    recorded_segment: AtomicU64,
     inner: RwLock<Inner>,
     /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
     waiting: Mutex<Vec<Waiter>>,
@@ -62,6 +64,8 @@ struct Waiter {
 pub(super) struct FlushDone {
     shared: Weak<Shared>,
     started: Instant,
+    /// The offset of the segment that the flush ends in, if the marker file does not name it yet.
+    new_segment: Option<u64>,
     waiters: Vec<Waiter>,
 }
 
@@ -71,7 +75,8 @@ impl raft_log::Callback for FlushDone {
         let Some(shared) = self.shared.upgrade() else {
             return;
         };
-        match result {
+        let record = |()| self.new_segment.map_or(Ok(()), |offset| shared.record_segment(offset));
+        match result.and_then(record) {
             Err(_) if put_in("cluster::fsync_error_ignored") => {
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
@@ -100,6 +105,21 @@ impl Drop for FlushDone {
 }
 
 impl Shared {
+    fn record_segment(&self, offset: u64) -> io::Result<()> {
+        segments::record(&self.folder, offset)?;
+        self.recorded_segment.store(offset, Ordering::Release);
+        Ok(())
+    }
+
+    /// Returns the offset of the segment that `log` writes to, if the marker file does not name it yet.
+    fn unrecorded_segment(&self, log: &mut RaftLog) -> io::Result<Option<u64>> {
+        let recorded = self.recorded_segment.load(Ordering::Acquire);
+        // `newest_segment` is too slow for every flush. An empty append only returns the position of the last record.
+        let end = log.append([])?.end().0;
+        let is_full = end >= recorded + limits::LOG_CHUNK_BYTES as u64;
+        Ok(is_full.then(|| newest_segment(log)).filter(|newest| *newest > recorded))
+    }
+
     /// Reports the result of a flush to the callback of each write in `waiters`. Also wakes appends that are blocked by
     /// the limit on unflushed bytes.
     fn settle(&self, waiters: Vec<Waiter>, result: Result<(), &io::Error>) {
@@ -137,9 +157,10 @@ impl Shared {
     /// Asks the writer thread to flush the buffered records, and to call back every pending write when it finishes.
     fn flush(self: &Arc<Self>, inner: &mut Inner) -> io::Result<()> {
         let waiters = std::mem::take(&mut *self.waiting.lock());
-        let done = FlushDone {
+        let mut done = FlushDone {
             shared: Arc::downgrade(self),
             started: Instant::now(),
+            new_segment: None,
             waiters,
         };
         // If the log is closed or returns an error, dropping `done` fails the waiters.
@@ -151,44 +172,71 @@ impl Shared {
             let mark = vote.next_flush();
             log.save_vote(mark)?;
         }
+        done.new_segment = self.unrecorded_segment(log)?;
         inner.in_flight = true;
         log.flush(true, Some(done))
     }
 }
 
 impl WalLog {
-    /// Opens the shard log in `folder`, or creates it if it never existed.
+    /// Returns whether `folder` has the marker of a completely created log.
+    pub(crate) fn exists(folder: &Path) -> bool {
+        folder.join(CREATED_MARK).exists()
+    }
+
+    /// Checks that `folder` has a log and its newest segment, without reading or changing the log.
+    pub(crate) fn check(folder: &Path) -> Result<(), StorageError> {
+        if segments::check_newest(folder)?.is_some() {
+            return Ok(());
+        }
+        let what = match folder.join(WAL_DIR).exists() {
+            true => format!("the file `{CREATED_MARK}`"),
+            false => "the Raft log".to_owned(),
+        };
+        let path = folder.to_owned();
+        Err(StorageError::Missing { what, path })
+    }
+
+    /// Works like [`Self::open`], but fails instead of creating a log.
+    pub(crate) fn open_existing(folder: &Path) -> Result<Self, StorageError> {
+        Self::check(folder)?;
+        Self::open(folder)
+    }
+
+    /// Opens the shard log in `folder`, or creates it if there is none.
     ///
     /// An incomplete last write, which was never acknowledged, is truncated. All remaining entries are durable on
     /// return.
     ///
     /// # Errors
     ///
-    /// Returns an error if the log is damaged, its files have disappeared, another process has it open, or an I/O
+    /// Returns an error if the log is damaged, any of its segments is missing, another process has it open, or an I/O
     /// operation fails.
     pub fn open(folder: &Path) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
             source,
         };
-        let wal_dir = folder.join("wal");
+        let recorded = segments::check_newest(folder)?;
+        let wal_dir = folder.join(WAL_DIR);
         create_directory(&wal_dir).map_err(failed)?;
-        let mark = folder.join(CREATED_MARK);
-        let is_new = !mark.exists();
-        let chunks = chunks(&wal_dir).map_err(failed)?;
-        if !is_new && chunks.is_empty() {
-            instruments::corruption("log");
-            let reason = "its files are missing".to_owned();
-            return Err(StorageError::DamagedLog {
-                folder: folder.to_owned(),
-                reason,
-            });
-        }
-        for chunk in &chunks {
-            forget_cached(chunk).map_err(failed)?;
+        for segment in segments::list(&wal_dir).map_err(failed)? {
+            forget_cached(&segment).map_err(failed)?;
         }
         let log = torn::open(&wal_dir).map_err(|error| open_error(folder, error))?;
+        // Opening discards a last segment whose first record is incomplete.
+        if let Some(recorded) = recorded.filter(|recorded| newest_segment(&log) < *recorded) {
+            return Err(segments::lost(folder, recorded));
+        }
+        if !has_oldest_segment(&log, folder).map_err(|error| open_error(folder, error))? {
+            return Err(segments::damaged(
+                folder,
+                format!("its oldest file in `{WAL_DIR}` is missing"),
+            ));
+        }
         let shared = Shared {
+            folder: folder.to_owned(),
+            recorded_segment: AtomicU64::new(recorded.unwrap_or(0)),
             inner: RwLock::new(Inner {
                 log: Some(log),
                 in_flight: false,
@@ -203,8 +251,9 @@ impl WalLog {
         };
         // Sync now, so that everything that was read back is durable before the node relies on it.
         engine.change_and_wait(|_| Ok(())).map_err(failed)?;
-        if is_new {
-            fs::write(&mark, b"").and_then(|()| sync_dir(folder)).map_err(failed)?;
+        let newest = engine.with_log(|log| Ok(newest_segment(log))).map_err(failed)?;
+        if recorded != Some(newest) {
+            engine.shared.record_segment(newest).map_err(failed)?;
         }
         Ok(engine)
     }
@@ -447,7 +496,7 @@ impl LogEngine for WalLog {
     /// Forces the log to start a new file by padding the current one, because `raft-log` only rotates a full file. The
     /// padding is written in small steps to avoid delaying appends.
     fn begin_file(&self) -> io::Result<()> {
-        let newest = || self.with_log(|log| Ok(log.stat().open_chunk.chunk_id));
+        let newest = || self.with_log(|log| Ok(newest_segment(log)));
         let before = newest()?;
         while newest()? == before {
             self.change_and_wait(|log| {
@@ -487,15 +536,19 @@ fn wal_config(wal_dir: &Path) -> raft_log::Config {
     config
 }
 
-fn chunks(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut chunks = Vec::new();
-    for entry in fs::read_dir(wal_dir)? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "wal") {
-            chunks.push(path);
-        }
+/// Returns the offset of the segment that receives the log's writes.
+fn newest_segment(log: &RaftLog) -> u64 {
+    log.stat().open_chunk.chunk_id.offset()
+}
+
+/// Returns whether the log still has the segment with its first entry. Only a purge deletes segments.
+fn has_oldest_segment(log: &RaftLog, folder: &Path) -> io::Result<bool> {
+    let state = log.log_state();
+    match state.purged() {
+        None => segments::path(folder, 0).try_exists(),
+        Some(purged) if state.last() <= Some(purged) => Ok(true),
+        Some(purged) => Ok(position_at(log, purged.0.index + 1)?.is_some()),
     }
-    Ok(chunks)
 }
 
 /// Classifies an error from opening the log as a lock conflict, an I/O error or damage.
@@ -513,17 +566,12 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
         | Kind::InvalidInput => StorageError::Io { folder, source: error },
         _ if is_full(&error) => StorageError::Io { folder, source: error },
         // Unreadable sectors also end up here.
-        _ => {
-            instruments::corruption("log");
-            StorageError::DamagedLog {
-                folder,
-                reason: error.to_string(),
-            }
-        }
+        _ => segments::damaged(&folder, error.to_string()),
     }
 }
 
 mod log_codec;
+mod segments;
 mod torn;
 
 #[cfg(test)]

@@ -86,6 +86,33 @@ async fn restore_recovers_all_acknowledged_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lost_files_of_a_restored_node_are_refused_before_its_first_start() {
+    let mut cluster = Cluster::start(0, 1_000).await;
+    propose_surely(&cluster.shards(1), ShardId(0), "before").await;
+    let (_, bytes) = taken(&cluster.shards(1), ShardId(0), 0).await;
+    let streams = || -> Streams {
+        let stream = Box::new(Cursor::new(bytes.clone())) as Box<dyn Read + Send>;
+        BTreeMap::from([(ShardId(0), vec![stream])])
+    };
+    for (node, part) in [(4, "shards/0/log"), (5, "shards/0/snapshots"), (6, "rows")] {
+        cluster.add_config(node);
+        let config = cluster.nodes[&node].config.clone();
+        let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);
+        restore(&config, &nodes, streams(), None).unwrap();
+        std::fs::remove_dir_all(config.data_dir.join(part)).unwrap();
+        let message = cluster.try_open(node).await.unwrap_err().to_string();
+        assert!(message.contains(part), "{message}");
+    }
+
+    // A restore must not keep the entries of a node that has lost its identity file.
+    cluster.close(1).await;
+    let config = cluster.nodes[&1].config.clone();
+    std::fs::remove_file(config.data_dir.join("identity")).unwrap();
+    let refused = restore(&config, &cluster.addresses(), streams(), None);
+    assert!(matches!(refused, Err(RestoreError::NotEmpty)), "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sole_survivor_forms_a_new_cluster_and_adds_a_node() {
     let mut cluster = Cluster::start(1, 20).await;
     let mut acked = propose_each(&cluster.shards(1), SHARD, 0..50).await;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cluster::codec::CodecError;
 use cluster::config::{Config, RaftTimeouts};
 use cluster::environment::Environment;
-use cluster::error::{MembershipError, ProposeError};
+use cluster::error::{MembershipError, ProposeError, StartError};
 use cluster::shards::{Lane, Proposed, Service, Shards};
 use cluster::state_machine::{
     Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine, StateMachineFactory, Validator,
@@ -260,9 +260,13 @@ impl Cluster {
     }
 
     pub(crate) async fn open(&mut self, node: u64) {
+        self.try_open(node).await.unwrap();
+    }
+
+    pub(crate) async fn try_open(&mut self, node: u64) -> Result<(), StartError> {
         let node = self.nodes.get_mut(&node).unwrap();
-        let started = Shards::start(node.config.clone(), node.factory(), Arc::new(Echo)).await;
-        node.shards = Some(started.unwrap());
+        node.shards = Some(Shards::start(node.config.clone(), node.factory(), Arc::new(Echo)).await?);
+        Ok(())
     }
 
     /// Starts a node, applying `change` to its storage and network environment first.

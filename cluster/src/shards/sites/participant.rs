@@ -339,6 +339,7 @@ impl Inner {
         let (open_snapshots, rows, reads) = (self.opening.snapshots.clone(), self.rows.clone(), self.versions.reads);
         let inspect = move || {
             let (snapshots, state) = (open_snapshots(shard)?, log.state()?);
+            snapshots.check_covers(state.purged)?;
             let snapshot = snapshots.newest()?;
             let last = state.last.max(snapshot).unwrap_or_default();
             let after_snapshot = snapshot.max(state.purged).map_or(0, |at| at.index + 1)..=last.index;

@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::fs;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -208,6 +209,8 @@ fn torn_tail_is_truncated() {
         for file in wal_files(dir.path()) {
             fs::remove_file(file).unwrap();
         }
+        // The previous round began a segment that did not exist when the power failed.
+        segments::record(dir.path(), 0).unwrap();
         let mut bytes = bytes[..usize::try_from(torn).unwrap()].to_vec();
         // The length may reach the disk before the data.
         bytes.resize(bytes.len() + zeros, 0);
@@ -313,6 +316,92 @@ fn missing_log_files_are_reported_as_damage() {
     let error = WalLog::open(dir.path()).err().unwrap();
     assert!(matches!(error, StorageError::DamagedLog { .. }), "{error}");
     assert!(error.to_string().contains("rejoin under a new node id"), "{error}");
+}
+
+/// Writes a log with the entries 0 to 3 in three segments. Only the newest segment has the vote.
+fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
+    let large = Bytes::from(vec![7; limits::LOG_CHUNK_BYTES]);
+    append(&log, [entry(1, 0), (position(1, 1), large.clone())]).unwrap();
+    append(&log, [(position(1, 2), large)]).unwrap();
+    append(&log, [entry(1, 3)]).unwrap();
+    flushed(|done| log.save_vote(Bytes::from_static(b"vote"), done)).unwrap();
+    drop(log);
+    let files: [PathBuf; 3] = wal_files(dir.path()).try_into().unwrap();
+    (dir, files)
+}
+
+/// Asserts that the log in `dir` is refused, also on a second attempt, and returns the message.
+fn refusal(dir: &Path) -> String {
+    let [_, message] = [(); 2].map(|()| WalLog::open_existing(dir).err().expect("a refusal").to_string());
+    assert!(message.contains(dir.to_str().unwrap()), "{message}");
+    assert!(message.contains("kaiwa cluster remove-node"), "{message}");
+    message
+}
+
+#[test]
+fn lost_first_segment_is_refused() {
+    let (dir, [first, ..]) = three_segments();
+    fs::remove_file(first).unwrap();
+    assert!(refusal(dir.path()).contains("oldest file"));
+}
+
+#[test]
+fn lost_first_segment_is_refused_after_a_purge() {
+    let (dir, [first, ..]) = three_segments();
+    let log = WalLog::open(dir.path()).unwrap();
+    flushed(|done| log.purge(position(1, 0), done)).unwrap();
+    drop(log);
+    fs::remove_file(first).unwrap();
+    assert!(refusal(dir.path()).contains("oldest file"));
+}
+
+#[test]
+fn segment_that_a_purge_deleted_is_not_lost() {
+    let (dir, [first, ..]) = three_segments();
+    let log = WalLog::open(dir.path()).unwrap();
+    flushed(|done| log.purge(position(1, 1), done)).unwrap();
+    drop(log);
+    assert!(!first.exists());
+    let log = WalLog::open_existing(dir.path()).unwrap();
+    assert_eq!(log.read(3, 4).unwrap(), [entry(1, 3)]);
+}
+
+#[test]
+fn lost_middle_segment_is_refused() {
+    let (dir, [_, middle, _]) = three_segments();
+    fs::remove_file(middle).unwrap();
+    refusal(dir.path());
+}
+
+#[test]
+fn lost_last_segment_with_the_vote_is_refused() {
+    let (dir, [.., last]) = three_segments();
+    let content = fs::read(&last).unwrap();
+    // Without a complete first record, a segment is as good as missing.
+    for length in [0, 5] {
+        fs::write(&last, &content[..length]).unwrap();
+        assert!(refusal(dir.path()).contains(last.to_str().unwrap()));
+    }
+    fs::write(&last, &content).unwrap();
+    drop(WalLog::open_existing(dir.path()).unwrap());
+    fs::remove_file(&last).unwrap();
+    assert!(refusal(dir.path()).contains(last.to_str().unwrap()));
+}
+
+/// Version 1.0.0 leaves the marker empty. A crash, or a rollback to that version, leaves an old offset in it.
+#[test]
+fn lost_last_segment_is_refused_after_a_lagging_marker_was_adopted() {
+    for marker in ["", "0"] {
+        let (dir, [.., last]) = three_segments();
+        fs::write(dir.path().join(CREATED_MARK), marker).unwrap();
+        let log = WalLog::open_existing(dir.path()).unwrap();
+        assert_eq!(log.state().unwrap().last, Some(position(1, 3)));
+        drop(log);
+        fs::remove_file(last).unwrap();
+        refusal(dir.path());
+    }
 }
 
 #[test]

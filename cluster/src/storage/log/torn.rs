@@ -54,7 +54,7 @@ pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
 /// Returns `None` and changes nothing if the log is damaged in any other way.
 fn cut_off(wal_dir: &Path) -> io::Result<Option<usize>> {
     // Only the newest file can be torn, because each file is synced before the next is created.
-    let Some(newest) = super::chunks(wal_dir)?.into_iter().max() else {
+    let Some(newest) = super::segments::list(wal_dir)?.into_iter().max() else {
         return Ok(None);
     };
     let bytes = fs::read(&newest)?;

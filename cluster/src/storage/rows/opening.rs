@@ -55,6 +55,11 @@ impl SledRows {
         })
     }
 
+    /// Returns whether no shard has durable rows.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.shared.durable.read().values().all(|index| *index == 0)
+    }
+
     fn create(folder: &Path, lock: File) -> io::Result<Self> {
         // If an earlier creation was interrupted, its files hold no acknowledged data.
         database::remove_generations(folder, None)?;

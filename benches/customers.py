@@ -1,22 +1,13 @@
-#!/usr/bin/env python3
-"""What customers cost that are known and not here: tells a node of so many, and prints its memory, its disk and how long it takes to find one.
-
-    python3 benches/customers.py [--kaiwa PATH] [COUNT …]
-"""
+"""Measures the cost of stored contacts: fills a node, and prints its memory, disk usage and lookup time."""
 
 import argparse
-import http.client
-import json
 import random
 import subprocess
-import sys
-import tempfile
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "chaos-tests/counterparts"))
-from node import ROOT, Node
+from harness import ROOT, Connection, Node, Sandbox
 
 AT_ONCE = 500
 SENDERS = 4
@@ -24,21 +15,22 @@ SENDERS = 4
 
 def customer(number):
     address = {"channel": "email", "address": f"c{number}@example.org"}
-    return {"customer": f"customer-{number:08}", "update": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]}}
+    return {
+        "customer": f"customer-{number:08}",
+        "update": {"fields": {"plan": f"plan {number % 7}"}, "add_addresses": [address]},
+    }
 
 
 def send(node, path, numbers):
-    line = http.client.HTTPConnection(node.admin.removeprefix("http://"), timeout=60)
-    for first in numbers:
-        body = json.dumps({"customers": [customer(number) for number in range(first, first + AT_ONCE)]})
-        line.request("POST", path, body, {"X-Api-Key": node.key, "Content-Type": "application/json"})
-        answer = line.getresponse()
-        said = answer.read()
-        assert answer.status == 200, said
+    with Connection(node.admin_url, timeout_s=60) as connection:
+        for first in numbers:
+            body = {"customers": [customer(number) for number in range(first, first + AT_ONCE)]}
+            response = connection.request("POST", path, body=body, headers={"X-Api-Key": node.key})
+            assert response.status == 200, response
 
 
 def find(node, path, count):
-    """Milliseconds that it takes to read one: median, and 99th of a hundred."""
+    """Returns the median and the 99th percentile of the time to read a contact, in milliseconds."""
     took = []
     for _ in range(200):
         number, began = random.randrange(count), time.perf_counter()
@@ -54,25 +46,27 @@ def main():
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/release/kaiwa", help="the binary")
     parser.add_argument("counts", nargs="*", type=int, default=[100_000, 3_000_000], metavar="COUNT")
     given = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder).running() as node:
-        tenant = f"/v1/admin/tenants/{node.with_the_demo()}"
+    with Sandbox(given.kaiwa) as sandbox:
+        node = Node(sandbox).start().init()
+        tenant = f"/v1/admin/tenants/{node.load_sample_tenant()}"
         field = {"kind": "customer_field", "name": "plan", "resource": {}}
         node.ask("POST", f"{tenant}/resources", {"changes": [field]})
-        process = subprocess.run(["pgrep", "-f", str(node.file)], capture_output=True, text=True).stdout.split()[0]
         known = 0
         for count in given.counts:
             lists = [range(known + AT_ONCE * at, count, AT_ONCE * SENDERS) for at in range(SENDERS)]
-            senders = [threading.Thread(target=send, args=(node, f"{tenant}/contacts", numbers)) for numbers in lists]
-            for one in senders:
-                one.start()
-            for one in senders:
-                one.join()
+            with ThreadPoolExecutor(SENDERS) as pool:
+                list(pool.map(lambda numbers: send(node, f"{tenant}/contacts", numbers), lists))
             known = count
-            time.sleep(20)  # until what is written is on disk, and no longer in memory for that
-            memory = int(Path(f"/proc/{process}/statm").read_text().split()[1]) * 4096 >> 20
-            disk = subprocess.run(["du", "-sm", folder], capture_output=True, text=True).stdout.split()[0]
-            half, most = find(node, f"{tenant}/contacts", count)
-            print(f"{count} customers: {memory} MiB of memory, {disk} MiB on disk; to find one {half:.1f} ms, p99 {most:.1f} ms", flush=True)
+            # Lets the node flush its write buffers, which would count as memory.
+            time.sleep(20)
+            memory = int(Path(f"/proc/{node.process.pid}/statm").read_text().split()[1]) * 4096 >> 20
+            disk = subprocess.run(["du", "-sm", sandbox.folder], capture_output=True, text=True).stdout.split()[0]
+            p50, p99 = find(node, f"{tenant}/contacts", count)
+            print(
+                f"{count} contacts: {memory} MiB of memory, {disk} MiB on disk; "
+                f"lookup p50 {p50:.1f} ms, p99 {p99:.1f} ms",
+                flush=True,
+            )
 
 
 if __name__ == "__main__":

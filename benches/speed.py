@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Compares two builds in alternating runs on throughput, conversation starts, CPU time and failover, and prints a Markdown table.
+"""Compares the throughput, conversation starts, CPU time and failover of two builds, and prints a Markdown table.
 
     python3 benches/speed.py --bench target/release/kaiwa-bench old/kaiwa target/release/kaiwa
 
-One load generator drives both builds. The script fails if a run ends without a report, or if its ledger has a fault,
-such as a lost message. It ignores the verdict `invalid`, because two of the loads exceed the capacity on purpose.
+One load generator drives both builds in alternating runs. The script fails if a run ends without a report, or if its
+ledger has a fault, such as a lost message. It ignores the verdict `invalid`, because two of the loads exceed the
+capacity on purpose.
 """
 
 import argparse
@@ -25,7 +26,9 @@ def bench(args, binary, command):
     with tempfile.TemporaryDirectory() as out:
         to_file = command.startswith("run ")
         output = ["--out", out] if to_file else ["--json"]
-        done = subprocess.run([args.bench, *command.split(), "--binary", binary, *output], capture_output=True, text=True)
+        done = subprocess.run(
+            [args.bench, *command.split(), "--binary", binary, *output], capture_output=True, text=True
+        )
         try:
             return json.loads(Path(out, "report.json").read_text() if to_file else done.stdout)
         except (OSError, ValueError):
@@ -67,7 +70,9 @@ def steady(args, binary, seed):
 
 
 def failover(args, binary, seed):
-    options = f"--kind kill --times 1 --rate {args.failover_rate} --conversations 1200 --calm 1s --down 1s --seed {seed}"
+    options = (
+        f"--kind kill --times 1 --rate {args.failover_rate} --conversations 1200 --calm 1s --down 1s --seed {seed}"
+    )
     report = bench(args, binary, f"fault {options}")
     check(report["faults"])
     name = f"From `kill -9` at {args.failover_rate:,}/s to the next acknowledgment, ms"
@@ -120,7 +125,11 @@ def main():
         rows["Messages per second: the peer (left) and the new build (right)"] = (peer, rows[THROUGHPUT][1])
     print("| | Before | After | Ratio | Runs |\n|---|--:|--:|--:|--:|")
     for name, (before, after) in rows.items():
-        ratio = f"{statistics.median(after) / statistics.median(before):.2f}" if before and after and statistics.median(before) else ""
+        ratio = (
+            f"{statistics.median(after) / statistics.median(before):.2f}"
+            if before and after and statistics.median(before)
+            else ""
+        )
         print(f"| {name} | {cell(before)} | {cell(after)} | {ratio} | {min(len(before), len(after))} |")
     if failures:
         sys.exit(f"{failures} runs failed")

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Translates customer messages in one language and adds each translation as a note for agents. See docs/developers/event-feed.md.
+"""Translates customer messages in one language and adds each translation as a note for agents.
 
 Usage:   translate.py LANGUAGE COMMAND…
 Example: translate.py es apertium -u spa-eng
 
-COMMAND reads text from standard input and prints its translation. Set the environment variables KAIWA_ADMIN_URL, KAIWA_ADMIN_KEY,
-TENANT (the tenant ID), URL (the public API's base URL) and TOKEN (a supervisor's token).
+COMMAND reads text from standard input and prints its translation. Set the environment variables KAIWA_ADMIN_URL,
+KAIWA_ADMIN_KEY, TENANT (the tenant ID), URL (the public API's base URL) and TOKEN (a supervisor's token).
+See docs/developers/event-feed.md.
 """
 
 import json
@@ -22,11 +23,17 @@ from secrets import randbits
 
 
 def ask(url, bearer, said=None, key=None):
-    """Sends a request and returns its JSON response. Retries network errors, 429 and 5xx indefinitely, with `key` as the idempotency key."""
-    headers = {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json", **({"Idempotency-Key": key} if key else {})}
+    """Sends a request with the idempotency key `key`, and returns its JSON response.
+
+    Retries network errors, 429 and 5xx indefinitely.
+    """
+    headers = {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json"}
+    if key:
+        headers["Idempotency-Key"] = key
+    request = urllib.request.Request(url, said and json.dumps(said).encode(), headers)
     while True:
         try:
-            return json.load(urllib.request.urlopen(urllib.request.Request(url, said and json.dumps(said).encode(), headers), timeout=60))
+            return json.load(urllib.request.urlopen(request, timeout=60))
         except (OSError, HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code != 429:
                 raise
@@ -37,7 +44,9 @@ def ask(url, bearer, said=None, key=None):
 def messages():
     feed, after = f"{os.environ['KAIWA_ADMIN_URL']}/v1/admin/tenants/{os.environ['TENANT']}/feed", "latest"
     while True:
-        query = urllib.parse.urlencode({"after": after, "wait_s": 0 if after == "latest" else 30, "types": "conversation.message"})
+        query = urllib.parse.urlencode(
+            {"after": after, "wait_s": 0 if after == "latest" else 30, "types": "conversation.message"}
+        )
         page = ask(f"{feed}?{query}", os.environ["KAIWA_ADMIN_KEY"])
         if after == "latest":
             print("waiting for new messages to translate", flush=True)
@@ -50,7 +59,10 @@ def main(language, *command):
     for entry in messages():
         said, conversation = entry["content"], f"{os.environ['URL']}/v1/conversations/{entry['conversation']}"
         try:
-            if said["author"]["role"] == "customer" and ask(conversation, token).get("attributes", {}).get("language") == language:
+            if (
+                said["author"]["role"] == "customer"
+                and ask(conversation, token).get("attributes", {}).get("language") == language
+            ):
                 text = subprocess.check_output(command, input=said["body"]["text"], encoding="utf-8", timeout=30)
                 ask(f"{conversation}/notes", token, {"body": {"text": text.strip()}}, f"{instance}-{next(numbers)}")
         except (urllib.error.HTTPError, subprocess.SubprocessError) as error:

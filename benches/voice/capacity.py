@@ -1,11 +1,13 @@
-#!/usr/bin/env python3
 """Finds how many calls the bridge carries on one core with no gap above 60 ms in any audio stream.
 
 SIPp places and answers the calls, and both parties of each call send audio all the time. The number of calls rises in
 steps until two measurements in a row have a gap. Several binaries are measured in alternation.
 
-Only the bridge is measured. It talks to SIPp without Kamailio and rtpengine, and a stand-in for the cluster assigns each
-call at once. Requires Linux, two cores, `sipp` and `rustc`, and root to enlarge a socket buffer.
+Only the bridge is measured. It talks to SIPp without Kamailio and rtpengine, and a stand-in for the cluster assigns
+each call at once. Requires Linux, two cores, `sipp` and `rustc`, and root to enlarge a socket buffer.
+
+    pip install --requirement node/acceptance/requirements.txt
+    PYTHONPATH=node/acceptance python3 benches/voice/capacity.py KAIWA
 """
 
 import argparse
@@ -16,15 +18,12 @@ import os
 import resource
 import socket
 import subprocess
-import sys
 import tempfile
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-SUITE = HERE.parents[1] / "chaos-tests/counterparts/voice"
-sys.path[:0] = [str(SUITE), str(SUITE.parent)]
-from harness import SOUNDS, free_port, hum
+from harness import ROOT, Sandbox
+from voice.fixtures.audio import SOUNDS, hum
 
 GAP_MAX_MS = 60
 # How long a node holds a request for changes.
@@ -39,7 +38,11 @@ async def serve_bridge(reader, writer):
     with suppress(asyncio.IncompleteReadError, asyncio.CancelledError, ConnectionError):
         while True:
             head = (await reader.readuntil(b"\r\n\r\n")).decode().split()
-            body = await reader.readexactly(int(head[head.index("content-length:") + 1])) if "content-length:" in head else b""
+            body = (
+                await reader.readexactly(int(head[head.index("content-length:") + 1]))
+                if "content-length:" in head
+                else b""
+            )
             answer = {"calls": [], "cursor": 0, "check_carrier": False, "replaced": False}
             if "/changes" in head[1]:
                 await asyncio.sleep(LONG_POLL_S)
@@ -48,7 +51,13 @@ async def serve_bridge(reader, writer):
             elif head[0] == "POST" and head[1].endswith("/calls"):
                 conversation = json.loads(body)["conversation"] or f"conv_{next(CONVERSATIONS):032x}"
                 seat = {"agent": f"agt_{1:032x}", "turn": 1, "role": "owner", "phone": "agent", "barred": False}
-                answer = {"conversation": conversation, "mark": "0", "stage": "talk", "seats": [seat], "announce_every_ms": 0}
+                answer = {
+                    "conversation": conversation,
+                    "mark": "0",
+                    "stage": "talk",
+                    "seats": [seat],
+                    "announce_every_ms": 0,
+                }
                 answer |= dict.fromkeys(["record", "fenced", "offers_voicemail"], False)
             text = json.dumps(answer)
             writer.write(f"HTTP/1.1 200 OK\r\ncontent-length: {len(text)}\r\n\r\n{text}".encode())
@@ -61,33 +70,61 @@ def cpu_seconds(process):
 
 def capacity(kaiwa, node, folder, given):
     """Returns the highest number of calls that had no gap."""
-    with ExitStack() as running, socket.socket(type=socket.SOCK_DGRAM) as audio:
-        def spawn(*command, stdout=subprocess.DEVNULL, **options):
-            process = running.enter_context(subprocess.Popen(list(map(str, command)), cwd=folder, stdout=stdout, **options))
-            running.callback(process.kill)
-            return process
+    with Sandbox(kaiwa) as sandbox, socket.socket(type=socket.SOCK_DGRAM) as audio:
+        free_port = sandbox.free_port_block
+
+        def spawn(name, *command, stdout=subprocess.DEVNULL, **options):
+            return sandbox.spawn(name, *command, cwd=folder, stdout=stdout, **options)
 
         def sipp(role, port, *options):
-            scenario = (SUITE / f"sipp/{role}.xml").read_text().replace("[media_port]", str(audio.getsockname()[1]))
-            (folder / f"{role}.xml").write_text(scenario)
-            spawn("sipp", "-sf", f"{role}.xml", "-i", "127.0.0.1", "-bind_local", "-p", port, "-ci", "127.0.0.1", "-mi", "127.0.0.1", "-mp", free_port(),
-                  "-nostdin", "-timer_resol", 20, "-default_behaviors", "all,-abortunexp", *options, stderr=subprocess.DEVNULL)
+            scenario = (ROOT / f"node/acceptance/voice/sipp/{role}.xml").read_text()
+            (folder / f"{role}.xml").write_text(scenario.replace("[media_port]", str(audio.getsockname()[1])))
+            spawn(
+                role,
+                *("sipp", "-sf", f"{role}.xml", "-i", "127.0.0.1", "-bind_local", "-p", port),
+                *("-ci", "127.0.0.1", "-mi", "127.0.0.1", "-mp", free_port()),
+                *("-nostdin", "-timer_resol", 20, "-default_behaviors", "all,-abortunexp"),
+                *options,
+            )
 
         def has_no_gap(calls):
             before = cpu_seconds(bridge)
-            _, gap, delay = map(max, zip(*itertools.islice(seconds, given.seconds)))
+            _, gap, delay = map(max, zip(*itertools.islice(seconds, given.seconds), strict=True))
             load = (cpu_seconds(bridge) - before) / given.seconds
-            print(f"  {calls} calls: longest gap {gap} ms, bridge CPU {load:.0%}, longest delay of the generator {delay} ms", flush=True)
+            print(
+                f"  {calls} calls: longest gap {gap} ms, bridge CPU {load:.0%}, "
+                f"longest delay of the generator {delay} ms",
+                flush=True,
+            )
             return gap <= GAP_MAX_MS
 
         audio.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 1 << 25)
         audio.bind(("127.0.0.1", 0))
-        seconds = (tuple(map(int, line.split())) for line in spawn(folder / "media", stdin=audio, stdout=subprocess.PIPE).stdout)
+        seconds = (
+            tuple(map(int, line.split()))
+            for line in spawn("media", folder / "media", stdin=audio, stdout=subprocess.PIPE).stdout
+        )
         agents, sip, carried = free_port(), free_port(), 0
         sipp("agent", agents)
-        bridge = spawn("taskset", "-c", BRIDGE_CORE, kaiwa, "bridge", f"--node={node}", "--tenant=bench", "--voice-line=main", "--sounds=.", "--calls-max=60000",
-                       f"--kamailio=127.0.0.1:{agents}", f"--rtpengine=127.0.0.1:{free_port()}", f"--sip-port={sip}", f"--listen=127.0.0.1:{free_port()}",
-                       env={**os.environ, "KAIWA_VOICE_LINE_SECRET": "bench"})
+        bridge = spawn(
+            "bridge",
+            "taskset",
+            "-c",
+            BRIDGE_CORE,
+            kaiwa,
+            "bridge",
+            f"--node={node}",
+            "--tenant=bench",
+            "--voice-line=main",
+            "--sounds=.",
+            "--calls-max=60000",
+            f"--kamailio=127.0.0.1:{agents}",
+            f"--rtpengine=127.0.0.1:{free_port()}",
+            f"--sip-port={sip}",
+            f"--listen=127.0.0.1:{free_port()}",
+            env={**os.environ, "KAIWA_VOICE_LINE_SECRET": "bench"},
+            stderr=None,
+        )
         next(seconds)
         for calls in itertools.count(given.start, given.step):
             added = calls - carried
@@ -116,11 +153,16 @@ async def main():
     node = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        subprocess.run(["rustc", "--edition=2024", "-O", HERE / "media.rs", "--out-dir", folder], check=True)
+        subprocess.run(
+            ["rustc", "--edition=2024", "-O", Path(__file__).with_name("media.rs"), "--out-dir", folder], check=True
+        )
         for sound in SOUNDS:
             hum(folder / f"{sound}.wav", sound, 1)
         for kaiwa in given.binaries * given.rounds:
-            print(f"{kaiwa}: {await asyncio.to_thread(capacity, kaiwa.resolve(), node, folder, given)} calls per core", flush=True)
+            print(
+                f"{kaiwa}: {await asyncio.to_thread(capacity, kaiwa.resolve(), node, folder, given)} calls per core",
+                flush=True,
+            )
 
 
 if __name__ == "__main__":

@@ -20,10 +20,12 @@ IGNORED_VARIABLES = {"RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CARGO_BUILD_TARGET
 
 
 def local_paths():
-    """Maps each directory that compilers would embed to a neutral name. A registry's directory is named after its host."""
+    """Maps each directory that compilers would embed to a neutral name. A registry's directory names its host."""
     registries = {Path(crate["manifest_path"]).parents[1] for crate in cargo_metadata()["packages"] if crate["source"]}
     sysroot = Path(run("rustc", "--print", "sysroot").strip())
-    return {ROOT: "/kaiwa", target_directory(): "/target", sysroot: "/rust"} | dict.fromkeys(sorted(registries), "/crates")
+    return {ROOT: "/kaiwa", target_directory(): "/target", sysroot: "/rust"} | dict.fromkeys(
+        sorted(registries), "/crates"
+    )
 
 
 def compile_binary(profile):
@@ -88,8 +90,15 @@ def publish(built, output):
 def main():
     parser = argparse.ArgumentParser(prog="cargo xtask dist", description=__doc__)
     source = parser.add_mutually_exclusive_group()
-    source.add_argument("--binary", type=Path, metavar="PATH", help="package this build of the current sources instead of compiling")
-    source.add_argument("--profile", choices=["release", "dist"], default="release", help="`dist` is smaller, but compiles several times as long")
+    source.add_argument(
+        "--binary", type=Path, metavar="PATH", help="package this build of the current sources instead of compiling"
+    )
+    source.add_argument(
+        "--profile",
+        choices=["release", "dist"],
+        default="release",
+        help="`dist` is smaller, but compiles several times as long",
+    )
     parser.add_argument("--output", type=Path, metavar="DIR", help="default: target/artifacts")
     parser.add_argument("--fast", action="store_true", help="compress quickly instead of well")
     options = parser.parse_args()

@@ -17,7 +17,6 @@ from cyclonedx.model.component import Component, ComponentType
 from cyclonedx.model.license import LicenseExpression
 from cyclonedx.output.json import JsonV1Dot6
 from packageurl import PackageURL
-
 from project import ROOT, cargo_metadata, run
 
 # These are regular dependencies because `cargo build` needs them, but they are not bundled.
@@ -27,9 +26,9 @@ SOURCE_SUFFIXES = {".rs", ".js", ".mjs", ".ts", ".map", ".py", ".svg"}
 UNSHIPPED_DIRECTORIES = {"node_modules", "test", "tests", "testdata", "examples", "benches"}
 NOTICES_HEADER = """Third-party software in kaiwa
 
-kaiwa contains the packages below, unmodified. Each notice follows the packages that it applies to. The source code of each
-package, including those under the Mozilla Public License, is available at the address beside its name. Where a package offers
-a choice of licenses, all of its texts are included, and kaiwa uses it under a permissive one.
+kaiwa contains the packages below, unmodified. Each notice follows the packages that it applies to. The source code of
+each package, including those under the Mozilla Public License, is available at the address beside its name. Where a
+package offers a choice of licenses, all of its texts are included, and kaiwa uses it under a permissive one.
 """
 
 
@@ -61,11 +60,21 @@ def crate_edges():
         key = crate["name"], crate["version"]
         # Older manifests separate alternatives with a slash.
         expression = re.sub(r"\s*/\s*", " OR ", crate["license"] or "")
-        package = Package("cargo", *key, expression, Path(crate["manifest_path"]).parent, ", ".join(crate["authors"]), checksums[key])
+        package = Package(
+            "cargo", *key, expression, Path(crate["manifest_path"]).parent, ", ".join(crate["authors"]), checksums[key]
+        )
         crates[key] = package if crate["source"] else None
 
     # The graph of `cargo metadata` also has the crates that only the features of tests enable.
-    tree = run("cargo", "tree", "--locked", "--package=kaiwa", "--edges=normal,no-proc-macro", "--prefix=depth", "--format= {p}")
+    tree = run(
+        "cargo",
+        "tree",
+        "--locked",
+        "--package=kaiwa",
+        "--edges=normal,no-proc-macro",
+        "--prefix=depth",
+        "--format= {p}",
+    )
     ancestors = []
     for line in tree.splitlines():
         depth, name, version = line.split()[:3]
@@ -75,7 +84,7 @@ def crate_edges():
 
 
 def npm_edges():
-    """Like `crate_edges`, for the web application and the widget. Vite's own list omits packages that only CSS imports."""
+    """Like `crate_edges`, for the web application and the widget. Vite's list omits what only CSS imports."""
     nodes = {node["location"]: node for node in json.loads(run("npm", "query", ".prod", cwd=ROOT / "node/web"))}
     pending, seen = [(None, nodes[""])], set()
     while pending:
@@ -137,9 +146,9 @@ def license_files(package):
     """Yields a package's license files, including those of the C libraries that it vendors."""
     for path in sorted(package.directory.rglob("*")):
         is_license = LICENSE_FILE.fullmatch(path.name) or path.parent.name == "LICENSES"
-        if is_license and path.is_file() and path.suffix not in SOURCE_SUFFIXES:
-            if UNSHIPPED_DIRECTORIES.isdisjoint(path.relative_to(package.directory).parts):
-                yield path
+        is_shipped = UNSHIPPED_DIRECTORIES.isdisjoint(path.relative_to(package.directory).parts)
+        if is_license and is_shipped and path.is_file() and path.suffix not in SOURCE_SUFFIXES:
+            yield path
 
 
 def standard_text(package):
@@ -151,7 +160,10 @@ def standard_text(package):
     if "MIT" in choices:
         holder = package.authors or f"The {package.name} authors"
         return re.sub("Copyright .*", lambda _: f"Copyright (c) {holder}", (ROOT / "LICENSE-MIT").read_text(), count=1)
-    sys.exit(f"error: {package.name} has no license file; add the text of `{package.license}` to `standard_text` in {__file__}")
+    sys.exit(
+        f"error: {package.name} has no license file; "
+        f"add the text of `{package.license}` to `standard_text` in {__file__}"
+    )
 
 
 def notices(graph):

@@ -50,7 +50,7 @@ def build_layer(release):
 
 
 def name_image(layout, name):
-    """Adds the metadata that `docker save` writes, so that Docker, Podman and containerd load the archive under `name`."""
+    """Adds the metadata that `docker save` writes, so that Docker, Podman and containerd load it as `name`."""
 
     def path(descriptor):
         return "blobs/" + descriptor["digest"].replace(":", "/")
@@ -60,7 +60,11 @@ def name_image(layout, name):
     descriptor["annotations"]["io.containerd.image.name"] = f"docker.io/library/{name}"
     (layout / "index.json").write_text(json.dumps(index))
     manifest = json.loads((layout / path(descriptor)).read_text())
-    entry = {"Config": path(manifest["config"]), "RepoTags": [name], "Layers": [path(layer) for layer in manifest["layers"]]}
+    entry = {
+        "Config": path(manifest["config"]),
+        "RepoTags": [name],
+        "Layers": [path(layer) for layer in manifest["layers"]],
+    }
     (layout / "manifest.json").write_text(json.dumps([entry]))
 
 
@@ -73,8 +77,25 @@ def build(release):
 
     run("umoci", "init", "--layout", layout)
     run("umoci", "new", image)
-    run("umoci", "raw", "add-layer", image, f"--history.created={created}", "--history.created_by=cargo xtask dist", build_layer(release))
+    run(
+        "umoci",
+        "raw",
+        "add-layer",
+        image,
+        f"--history.created={created}",
+        "--history.created_by=cargo xtask dist",
+        build_layer(release),
+    )
     run("umoci", "config", image, "--no-history", *settings)
     run("umoci", "gc", "--layout", layout)
     name_image(layout, f"kaiwa:{release.version}")
-    tar(release, release.artifact("oci.tar"), layout, "--mode=a+rX", "oci-layout", "index.json", "manifest.json", "blobs")
+    tar(
+        release,
+        release.artifact("oci.tar"),
+        layout,
+        "--mode=a+rX",
+        "oci-layout",
+        "index.json",
+        "manifest.json",
+        "blobs",
+    )

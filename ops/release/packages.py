@@ -70,7 +70,10 @@ def add_debian_documents(release, root, fields):
     )
     write(documents / "copyright", terms + (ROOT / "LICENSE-MIT").read_text())
     signature = f"{fields['Maintainer']}  {email.utils.formatdate(release.timestamp)}"
-    write(documents / "changelog", f"kaiwa ({fields['Version']}) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {signature}\n")
+    write(
+        documents / "changelog",
+        f"kaiwa ({fields['Version']}) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {signature}\n",
+    )
     run("gzip", "-9", "--no-name", documents / "changelog")
     write(root / "usr/share/lintian/overrides/kaiwa", (DEBIAN / "lintian-overrides").read_text())
 

@@ -18,6 +18,8 @@ const FAKETIME: Prerequisite = Debian("faketime", "faketime");
 const NODE: Prerequisite = Program("node", "Node.js 20.19 or later");
 const OPENSSL: Prerequisite = Debian("openssl", "openssl");
 const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
+/// pytest, and the packages that `node/acceptance/harness` imports.
+const PYTEST: &[Prerequisite] = &[PYTHON, PyPi("--requirement node/acceptance/requirements.txt")];
 const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
 const BOTO3: Prerequisite = PyPi("boto3==1.45.8");
 const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
@@ -229,15 +231,29 @@ fn optimized_test(name: &str, target: &str, filter: &str) -> Check {
     cargo_test(name, &target, filter).load(Load::Background)
 }
 
+/// Returns a check that runs pytest on `tests` and needs no `kaiwa` binary.
+fn pytest(name: &str, tests: &str) -> Check {
+    Check::new(name, [Step::new(&format!("pytest --verbose {tests}"))]).needs(PYTEST)
+}
+
+/// Returns the check that lints all Python files and verifies their formatting.
+fn ruff() -> Check {
+    Check::new("ruff", ["ruff check", "ruff format --check"].map(Step::new))
+        .needs(&[PYTHON, PyPi("ruff==0.17.8")])
+        .load(Load::Background)
+}
+
 /// Returns the check that runs the search conformance tests and a cluster against OpenSearch.
 fn opensearch() -> Check {
     let test = "cargo test --package kaiwa-search --package kaiwa --lib --test node";
     let run = Step::new(&format!(
-        "python3 chaos-tests/counterparts/opensearch.py {test} -- --ignored conformance shared_index"
+        "python3 -m history.opensearch {test} -- --ignored conformance shared_index"
     ));
     Check::new("opensearch", [run])
         .after(Step::new(&format!("{test} --no-run")))
-        .needs(&[PYTHON, Conda("opensearch", "opensearch=3.5")])
+        .env("PYTHONPATH", "node/acceptance")
+        .needs(PYTEST)
+        .needs(&[Conda("opensearch", "opensearch=3.5")])
         .load(Load::Exclusive)
 }
 
@@ -294,6 +310,7 @@ impl Suites<'_> {
             vec![raft.env("KAIWA_SIMULATION_SEEDS", "0..2").load(Load::Background)],
             vec![quickstart.needs(&[CURL, NODE, PYTHON]).in_memory()],
             vec![instructions.needs(&[Debian("valgrind", "valgrind")])],
+            vec![pytest("python-harness", "node/acceptance/harness"), ruff()],
         ]
         .concat()
     }
@@ -305,9 +322,9 @@ impl Suites<'_> {
             self.harness("scenarios", &format!("suite --seed {}", self.seed)),
             disk.needs(LAB).load(Load::Exclusive),
             network.needs(LAB).needs(&[PYTHON]).load(Load::Exclusive),
-            self.with_binary("sites", Step::new("python3 chaos-tests/counterparts/sites"))
+            self.pytest("sites", "chaos-tests/drills/sites")
                 .needs(LAB)
-                .needs(&[PYTHON, CURL])
+                .needs(&[CURL])
                 .load(Load::Exclusive),
         ]
     }
@@ -399,7 +416,7 @@ impl Suites<'_> {
         let closed_loop = Step::program(self.workspace.target("debug/kaiwa-bench")).args(["plan", "closed-loop"]);
         vec![
             optimized_test("planning", "--package kaiwa-planning --lib", "--ignored"),
-            self.counterpart("planning_jobs"),
+            self.acceptance("planning_jobs", "api/test_planning_jobs.py"),
             Check::new("closed-loop", [closed_loop])
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .load(Load::Exclusive),
@@ -444,53 +461,59 @@ impl Suites<'_> {
             PyPi("dkimpy==1.1.8"),
             OPENSSL,
         ];
-        let messaging = |name, path| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/messaging/{path}"));
-            // The simulated WeChat encrypts its webhooks with the SDK.
-            let wechat = PyPi("wechatpy==1.8.18 cryptography==51.0.1");
-            self.with_binary(name, script).needs(&[PYTHON, wechat])
-        };
+        // The simulated WeChat encrypts its webhooks with the SDK.
+        let wechat = PyPi("wechatpy==1.8.18 cryptography==51.0.1");
         let messaging_sdks = [
             PyPi("pywa==4.5.0 facebook-business==27.0.2 fbmessenger==6.0.0 line-bot-sdk==3.27.0 aiogram==3.31.0"),
             PyPi("slack_bolt==1.31.2 slack_sdk==3.53.0 viberbot==1.0.12 kakao-chatbot==0.4.3 xdk==0.10.6"),
             PyPi("twilio==9.14.1 slixmpp==1.17.0"),
         ];
-        let mail_cases = |name, topics| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/mail_cases {topics}"));
-            self.with_binary(name, script).needs(&[PYTHON]).in_memory()
+        let topics = |name, area: &str, topics: &str| {
+            let tests = Vec::from_iter(topics.split(' ').map(|topic| format!("{area}/test_{topic}.py")));
+            self.acceptance(name, &tests.join(" "))
         };
+        let mail_cases = |name, cases| topics(name, "mail", cases).in_memory();
+        // These tests mostly wait. Each file has its own node.
+        let messaging_cases = "node/acceptance/messaging --ignore-glob=*/test_conformance.py \
+            --ignore-glob=*/test_sms.py -p xdist --numprocesses=4 --dist=loadfile";
         vec![
-            self.counterpart("mail_failover").needs(&mail).load(Load::Exclusive),
-            self.counterpart("mail_large").needs(&mail).load(Load::Exclusive),
-            messaging("messaging_conformance", "conformance.py")
+            self.acceptance("mail_failover", "mail/test_failover.py")
+                .needs(&mail)
+                .load(Load::Exclusive),
+            self.acceptance("mail_large", "mail/test_large.py")
+                .needs(&mail)
+                .load(Load::Exclusive),
+            self.acceptance("messaging_conformance", "messaging/test_conformance.py")
+                .needs(&[wechat])
                 .needs(&messaging_sdks)
                 .needs(&[Debian("prosody", "prosody"), OPENSSL])
                 .load(Load::Exclusive),
-            messaging("messaging_cases", "cases"),
-            self.counterpart("bots").needs(&[STANDARD_WEBHOOKS, MCP]),
-            self.counterpart("mail")
+            self.pytest("messaging_cases", messaging_cases)
+                .needs(&[wechat, PyPi("pytest-xdist==3.9.0")]),
+            self.acceptance("bots", "integrations/test_bots.py")
+                .needs(&[STANDARD_WEBHOOKS, MCP]),
+            self.acceptance("mail", "mail/test_real_servers.py")
                 .needs(&mail)
                 .needs(&[Debian("vacation", "vacation")]),
             mail_cases("mail_inbound", "senders bodies attachments threads automatic"),
             mail_cases("mail_outbound", "replies composing branding"),
             mail_cases("mail_transport", "transport").load(Load::Exclusive),
-            self.counterpart("mailboxes")
+            self.acceptance("mailboxes", "mail/test_mailboxes.py")
                 .needs(&mail)
                 .needs(&[OPENSSL, NODE, WebPackages]),
-            self.counterpart("sms")
+            self.acceptance("sms", "messaging/test_sms.py")
                 .needs(&[Debian("bearerbox", "kannel"), PyPi("smpp34==1.5.0")]),
-            self.counterpart("push").needs(&[
+            self.acceptance("push", "integrations/test_push.py").needs(&[
                 OPENSSL,
                 PyPi("firebase-admin==7.8.0 google-api-python-client==2.204.1 aioapns==4.0 cryptography==51.0.1"),
             ]),
-            self.counterpart("translation")
+            self.acceptance("translation", "integrations/test_translation.py")
                 .needs(&[Debian("apertium", "apertium apertium-eng-spa")]),
         ]
     }
 
     fn voice(&self) -> Vec<Check> {
         let stack = [
-            PYTHON,
             Debian("kamailio", "kamailio kamailio-tls-modules"),
             Debian("rtpengine", "rtpengine-daemon"),
             Debian("baresip", "baresip-core"),
@@ -503,8 +526,9 @@ impl Suites<'_> {
         ];
         // The scenarios judge audio in real time, so each runs alone.
         let topic = |name: &str| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/voice {name}"));
-            self.with_binary(name, script).needs(&stack).load(Load::Exclusive)
+            self.acceptance(name, &format!("voice/test_{name}.py"))
+                .needs(&stack)
+                .load(Load::Exclusive)
         };
         vec![
             topic("softphone").needs(&browser),
@@ -521,7 +545,7 @@ impl Suites<'_> {
             ]),
             topic("restarts"),
             topic("failover"),
-            self.counterpart("voice_demo")
+            self.acceptance("voice_demo", "voice/test_demo.py")
                 .needs(&stack)
                 .needs(&[Debian("espeak-ng", "espeak-ng"), Debian("sox", "sox")])
                 .load(Load::Exclusive),
@@ -536,19 +560,22 @@ impl Suites<'_> {
         // If another check has installed Express 4, npm nests Vendure's Express adapter where NestJS cannot load it.
         let shop = Npm("@vendure/core@3.8.2 sql.js@1.17.0 express@5.3.0 @as-integrations/express5@1.1.2");
         vec![
-            self.counterpart("model").needs(&LLAMA).load(Load::Exclusive),
-            self.counterpart("shop").needs(&[NODE, shop]),
+            self.acceptance("model", "ai/test_language_model.py")
+                .needs(&LLAMA)
+                .load(Load::Exclusive),
+            self.acceptance("shop", "integrations/test_shop.py")
+                .needs(&[NODE, shop]),
         ]
     }
 
     fn ai(&self) -> Vec<Check> {
         vec![
-            self.counterpart("ai_agent").needs(&[MCP]),
-            self.counterpart("ai_model")
+            self.acceptance("ai_agent", "ai/test_agent.py").needs(&[MCP]),
+            self.acceptance("ai_model", "ai/test_agent_model.py")
                 .needs(&LLAMA)
                 .needs(&[MCP])
                 .load(Load::Exclusive),
-            self.counterpart("embeddings"),
+            self.acceptance("embeddings", "ai/test_embeddings.py"),
         ]
     }
 
@@ -561,15 +588,16 @@ impl Suites<'_> {
             )
         };
         let restore = |case: &str| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/point_in_time.py {case}"));
-            let check = self.with_binary(&format!("point-in-time-{case}"), script);
-            check.needs(&[PYTHON]).load(Load::Exclusive)
+            let test = format!("chaos-tests/drills/test_point_in_time.py::test_{case}");
+            self.pytest(&format!("point-in-time-{case}"), &test)
+                .load(Load::Exclusive)
         };
         vec![
             files("s3-files", "files_are_stored_once").needs(&[SEAWEEDFS]),
             files("download-without-quorum", "started_download_completes"),
-            self.counterpart("s3").needs(&[SEAWEEDFS, BOTO3]),
-            self.counterpart("backup_age").needs(&[Debian("age", "age")]),
+            self.acceptance("s3", "storage/test_s3.py").needs(&[SEAWEEDFS, BOTO3]),
+            self.acceptance("backup_age", "storage/test_backup_age.py")
+                .needs(&[Debian("age", "age")]),
             restore("deletion"),
             restore("outage"),
             restore("erasure"),
@@ -589,12 +617,8 @@ impl Suites<'_> {
     }
 
     fn history(&self) -> Vec<Check> {
-        let stream = |broker| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/streams.py {broker}"));
-            self.with_binary(broker, script)
-        };
+        let stream = |broker: &str| self.acceptance(broker, &format!("history/test_streams.py::test_{broker}"));
         let nats = [
-            PYTHON,
             OPENSSL,
             Extracted("nats-server", "nats-server"),
             PyPi("nats-py==2.17.0"),
@@ -616,12 +640,13 @@ impl Suites<'_> {
             .path(self.workspace.target("capacity-report"));
         vec![
             opensearch(),
-            self.counterpart("seaweedfs").needs(&[SEAWEEDFS, BOTO3]),
-            self.with_binary("duckdb", Step::new("python3 chaos-tests/counterparts/analytics.py"))
-                .needs(&[PYTHON, Conda("duckdb", "duckdb-cli=1.5")]),
-            self.counterpart("importers"),
+            self.acceptance("seaweedfs", "storage/test_seaweedfs.py")
+                .needs(&[SEAWEEDFS, BOTO3]),
+            self.acceptance("duckdb", "history/test_analytics.py")
+                .needs(&[Conda("duckdb", "duckdb-cli=1.5")]),
+            self.acceptance("importers", "importers/test_importers.py"),
             stream("nats").needs(&nats),
-            stream("kafka").needs(&[PYTHON, PyPi("confluent-kafka==2.16.2")]),
+            stream("kafka").needs(&[PyPi("confluent-kafka==2.16.2")]),
             Check::new("capacity-bench", [capacity])
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .load(Load::Exclusive),
@@ -630,55 +655,55 @@ impl Suites<'_> {
     }
 
     fn api(&self) -> Vec<Check> {
-        let schemathesis = Step::new(&format!("python3 chaos-tests/counterparts/api.py --seed {}", self.seed));
+        let schemathesis = format!("node/acceptance/api/test_schemathesis.py --seed={}", self.seed);
         let verifiers = [
             NODE,
             STANDARD_WEBHOOKS,
             Npm("standardwebhooks@1.0.0 cloudevents@10.0.0"),
         ];
         vec![
-            self.with_binary("schemathesis", schemathesis)
-                .needs(&[PYTHON, PyPi("schemathesis==4.32.5")]),
-            self.with_binary("sdk", Step::new("python3 chaos-tests/counterparts/sdk"))
+            self.pytest("schemathesis", &schemathesis)
+                .needs(&[PyPi("schemathesis==4.32.5")]),
+            self.acceptance("sdk", "sdk")
                 .needs(SDK_TOOLS)
                 .needs(&[CHROMIUM, STANDARD_WEBHOOKS, PyPi("mypy==2.5.0")]),
-            self.with_binary(
-                "generated-clients",
-                Step::new("python3 chaos-tests/counterparts/generated_clients"),
-            )
-            .needs(&[
-                PYTHON,
-                NODE,
-                WebPackages,
-                PyPi("openapi-python-client==0.29.1"),
-                Npm("@asyncapi/parser@3.6.6"),
-            ]),
-            self.counterpart("scim")
+            self.acceptance("generated-clients", "api/test_generated_clients.py")
+                .needs(&[
+                    NODE,
+                    WebPackages,
+                    PyPi("openapi-python-client==0.29.1"),
+                    Npm("@asyncapi/parser@3.6.6"),
+                ]),
+            self.acceptance("scim", "api/test_scim.py")
                 .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
-            self.counterpart("sync"),
-            self.counterpart("oauth").needs(&[
+            self.acceptance("sync", "api/test_sync.py"),
+            self.acceptance("oauth", "api/test_oauth.py").needs(&[
                 NODE,
                 WebPackages,
                 PyPi("authlib==1.10.0 requests==2.34.2"),
                 Npm("openid-client@6.9.1"),
             ]),
-            self.counterpart("mcp_http")
-                .needs(&[NODE, MCP, Npm("@modelcontextprotocol/client@2.6.0")]),
-            self.counterpart("vcon_export").needs(&[
+            self.acceptance("mcp_http", "api/test_mcp_http.py").needs(&[
+                NODE,
+                MCP,
+                Npm("@modelcontextprotocol/client@2.6.0"),
+            ]),
+            self.acceptance("vcon_export", "importers/test_vcon_export.py").needs(&[
                 // The library declares Python 3.12, but its validation also runs on 3.11.
                 PyPi("--no-deps --ignore-requires-python vcon==0.10.0"),
                 PyPi("authlib==1.10.0 pydash==8.1.0 python-dateutil==2.9.0.post0 requests==2.34.2 uuid6==2024.7.10"),
                 PyPi("ffmpeg==1.4 logger==1.4 mutagen==1.48.1 jsonschema==4.26.0 rfc3339-validator==0.1.4"),
             ]),
-            self.counterpart("webhooks").needs(&verifiers),
-            self.counterpart("automation").needs(&verifiers),
+            self.acceptance("webhooks", "api/test_webhooks.py").needs(&verifiers),
+            self.acceptance("automation", "api/test_automation.py")
+                .needs(&verifiers),
         ]
     }
 
     fn security(&self) -> Vec<Check> {
-        let topic = |name| {
-            let script = Step::new(&format!("python3 chaos-tests/counterparts/security {name}"));
-            self.with_binary(name, script).needs(&[PYTHON, OPENSSL])
+        let topic = |name: &str| {
+            self.acceptance(name, &format!("security/test_{name}.py"))
+                .needs(&[OPENSSL])
         };
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials";
         let checks = topics.split(' ').map(topic);
@@ -686,48 +711,47 @@ impl Suites<'_> {
     }
 
     fn ops(&self) -> Vec<Check> {
-        let deploy = |suites: &Self, name: &str| {
-            let script = Step::new(&format!("python3 chaos-tests/deploy/{name}.py"));
-            let needs = [Root, PYTHON, OPENSSL, Debian("ip", "iproute2")];
-            suites.with_binary(name, script).needs(&needs).load(Load::Exclusive)
+        let drill = |suites: &Self, name: &str| {
+            let tests = format!("chaos-tests/drills/test_{name}.py");
+            suites.pytest(name, &tests).load(Load::Exclusive)
         };
-        let prometheus = |suites: &Self, name, script| {
-            let script = Step::new(&format!("python3 chaos-tests/dashboards/{script}.py"));
-            suites.with_binary(name, script).needs(&[PYTHON, PROMETHEUS])
+        let deploy = |suites: &Self, name: &str| {
+            let tests = format!("ops/tests/deploy/test_{name}.py");
+            let needs = [Root, OPENSSL, Debian("ip", "iproute2")];
+            suites.pytest(name, &tests).needs(&needs).load(Load::Exclusive)
+        };
+        let prometheus = |suites: &Self, name: &str| {
+            let tests = format!("ops/tests/monitoring/test_{name}.py");
+            suites.pytest(name, &tests).needs(&[PROMETHEUS])
+        };
+        let chart = |name, tests| {
+            pytest(name, tests)
+                .needs(&[HELM, KUBERNETES_SCHEMAS])
+                .load(Load::Background)
         };
         let tool = |name, line, needs: &[Prerequisite]| {
             Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background)
         };
+        let runbook_tools = [Root, FAKETIME, OPENSSL, Debian("ip", "iproute2")];
         vec![
-            prometheus(&self.with_failpoints(), "runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
-            self.counterpart("drain").load(Load::Exclusive),
-            self.counterpart("balancer").load(Load::Exclusive),
-            self.with_failpoints().counterpart("moves").load(Load::Exclusive),
-            self.with_failpoints().counterpart("sharding").load(Load::Exclusive),
-            self.counterpart("tenant_balancer").load(Load::Exclusive),
-            self.counterpart("flood").load(Load::Exclusive),
-            prometheus(self, "dashboards", "check"),
+            prometheus(&self.with_failpoints(), "runbooks").needs(&runbook_tools),
+            drill(self, "drain"),
+            drill(self, "balancer"),
+            drill(&self.with_failpoints(), "moves"),
+            drill(&self.with_failpoints(), "sharding"),
+            drill(self, "tenant_balancer"),
+            drill(self, "flood"),
+            prometheus(self, "dashboards"),
             tool(
                 "alerts",
                 "promtool test rules ops/prometheus/alerts.test.yml",
                 &[Extracted("promtool", "prometheus")],
             ),
-            tool(
-                "kubernetes",
-                "python3 chaos-tests/deploy/chart.py",
-                &[PYTHON, HELM, KUBERNETES_SCHEMAS],
-            ),
-            tool(
-                "helm-monitoring",
-                "python3 chaos-tests/deploy/monitoring.py",
-                &[
-                    PYTHON,
-                    HELM,
-                    KUBERNETES_SCHEMAS,
-                    PyPi("cloudcoil-models-prometheus-operator==0.80.1.0"),
-                    Extracted("promtool", "prometheus"),
-                ],
-            ),
+            chart("kubernetes", "ops/tests/deploy/test_chart.py"),
+            chart("helm-monitoring", "ops/tests/deploy/test_monitoring.py").needs(&[
+                PyPi("cloudcoil-models-prometheus-operator==0.80.1.0"),
+                Extracted("promtool", "prometheus"),
+            ]),
             deploy(self, "helm").needs(&[
                 HELM,
                 SEAWEEDFS,
@@ -776,7 +800,8 @@ impl Suites<'_> {
             scenario("upgrade"),
             scenario("operations"),
             node.env("KAIWA_BIN", self.with_failpoints().kaiwa().display()),
-            self.counterpart("released_data").needs(&[FAKETIME]),
+            self.acceptance("released_data", "storage/test_released_data.py")
+                .needs(&[FAKETIME]),
         ]
     }
 
@@ -807,15 +832,16 @@ impl Suites<'_> {
         let build = build_artifacts().args(["--fast", "--binary"]).path(self.kaiwa());
         let build = build.args(["--output"]).path(artifacts.clone());
         let on_artifacts = |name: &str, needs: &[Prerequisite]| {
-            let script = Step::new(&format!("python3 chaos-tests/release/{name}.py --artifacts"));
-            self.after_build(Check::new(name, [script.path(artifacts.clone())]))
+            self.pytest(name, &format!("ops/tests/release/test_{name}.py"))
+                .env("KAIWA_TEST_ARTIFACTS", artifacts.display())
                 .after(build.clone())
                 .needs(&[&[Root], DIST_TOOLS, SDK_TOOLS, needs].concat())
                 .load(Load::Exclusive)
         };
         vec![
             on_artifacts("guide", &[Debian("systemd-nspawn", "systemd-container iproute2")]),
-            on_artifacts("artifacts", &[Debian("lintian", "lintian runc skopeo iproute2")]),
+            on_artifacts("artifacts", &[Debian("lintian", "lintian skopeo")]),
+            on_artifacts("image", &[Debian("runc", "runc iproute2")]),
             Check::new("instructions", instructions)
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .needs(&[Debian("valgrind", "valgrind binutils")])
@@ -904,15 +930,14 @@ impl Suites<'_> {
             .load(Load::Exclusive)
     }
 
-    /// Returns a check that runs the Python script `chaos-tests/counterparts/<name>.py` against the binary under test.
-    fn counterpart(&self, name: &str) -> Check {
-        let script = Step::new(&format!("python3 chaos-tests/counterparts/{name}.py"));
-        self.with_binary(name, script).needs(&[PYTHON])
+    /// Returns a check that runs pytest against the binary under test. `tests` are paths or node IDs, separated by spaces.
+    fn pytest(&self, name: &str, tests: &str) -> Check {
+        self.after_build(pytest(name, tests).env("KAIWA_BIN", self.kaiwa().display()))
     }
 
-    /// Returns a check that runs `script` with `--kaiwa <path of the binary under test>`.
-    fn with_binary(&self, name: &str, script: Step) -> Check {
-        let script = script.args(["--kaiwa"]).path(self.kaiwa());
-        self.after_build(Check::new(name, [script]))
+    /// Like [`Self::pytest`], for `tests` that are relative to `node/acceptance`.
+    fn acceptance(&self, name: &str, tests: &str) -> Check {
+        let tests = Vec::from_iter(tests.split(' ').map(|test| format!("node/acceptance/{test}")));
+        self.pytest(name, &tests.join(" "))
     }
 }

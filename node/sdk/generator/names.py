@@ -8,10 +8,11 @@ import re
 
 # A POST to a path that ends in one of these is named after it, as in `conversations.close`. Any other is `create`.
 ACTIONS = """
-    accept acknowledge assign bulk call cancel check close complete confirm decline disable dispute dry-run extend finish
-    handoff heartbeat identify init join leave logout lookup merge next override pause preview promote publish pull
-    rebuild receive redact rejoin reload remove reopen replay resend resolve resume rotate rotate-key scrub seal search
-    send sign-in sign-out snooze switchover test test-call transfer try try-call unmerge unpublish unsnooze validate
+    accept acknowledge assign bulk call cancel check close complete confirm decline disable dispute dry-run extend
+    finish handoff heartbeat identify init join leave logout lookup merge next override pause preview promote publish
+    pull rebuild receive redact rejoin reload remove reopen replay resend resolve resume rotate rotate-key scrub seal
+    search send sign-in sign-out snooze switchover test test-call transfer try try-call unmerge unpublish unsnooze
+    validate
 """.split()
 # Words that end in "s" but name a single object.
 SINGULAR = "access options chat-options sign-in-options preferences progress quotas settings stats status".split()

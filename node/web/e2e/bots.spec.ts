@@ -1,4 +1,4 @@
-// The language model is a stub with fixed responses. `chaos-tests/counterparts/model.py` tests a real one.
+// The language model is a stub with fixed responses. `node/acceptance/ai/test_language_model.py` tests a real one.
 
 import { readFileSync } from "node:fs";
 import { checkScreen, expect, REPOSITORY, type Schemas, test } from "./support";

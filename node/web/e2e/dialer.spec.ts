@@ -1,4 +1,4 @@
-// `chaos-tests/counterparts/voice/outbound.py` runs this test. Every dialed number rings Hana's SIP phone.
+// `node/acceptance/voice/test_outbound.py` runs this test. Every dialed number rings Hana's SIP phone.
 
 import { checkScreen, DESKTOP, expect } from "./support";
 import { STACK_URL, stack, test } from "./support/phone";

@@ -1,4 +1,4 @@
-// `chaos-tests/counterparts/voice/admin_pages.py` runs this test. Hana's phone stands in for the carrier.
+// `node/acceptance/voice/test_admin_pages.py` runs this test. Hana's phone stands in for the carrier.
 
 import { checkScreen, DESKTOP, expect } from "./support";
 import { flowBuilder } from "./support/builder";

@@ -1,4 +1,4 @@
-// `chaos-tests/counterparts/voice/softphone.py` runs each test by its tag. Hana calls, and Mia and Noa have SIP phones.
+// `node/acceptance/voice/test_softphone.py` runs each test by its tag. Hana calls, and Mia and Noa have SIP phones.
 
 import { checkScreen, DESKTOP, expect, PHONE } from "./support";
 import { phoneControls, STACK_URL, stack, test } from "./support/phone";

@@ -1,4 +1,4 @@
-//! Tests of flows and of the flow builder's routes. `chaos-tests/counterparts/bots.py` runs bots on a cluster.
+//! Tests of flows and of the flow builder's routes. `node/acceptance/integrations/test_bots.py` runs bots on a cluster.
 
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, QUEUE, TestNode, TestResponse};

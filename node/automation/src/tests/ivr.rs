@@ -1,4 +1,4 @@
-//! Tests of flows in phone calls and of their recordings. `chaos-tests/counterparts/voice/ivr.py` makes real calls.
+//! Tests of flows in phone calls and of their recordings. `node/acceptance/voice/test_ivr.py` makes real calls.
 
 use std::io::Cursor;
 

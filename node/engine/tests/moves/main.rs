@@ -3,7 +3,7 @@
 //! Raft is reduced to its guarantee, one log per shard. Proposals are lost, repeated and delayed, shards are cut off,
 //! replicas lag and restart from snapshots, and coordinators crash, stall and compete. Clients route with stale metadata.
 //! The oracle is a copy of the tenant that never moves. Sinks, sockets and the archive are not simulated, and are covered
-//! by `chaos-tests/counterparts/moves.py`.
+//! by `chaos-tests/drills/test_moves.py`.
 //!
 //! `KAIWA_SIMULATION_SEEDS=100..200` selects the seeds.
 

@@ -1,4 +1,4 @@
-//! Edge cases of the readers. The samples in `chaos-tests/counterparts/import_samples` cover whole imports.
+//! Edge cases of the readers. The samples in `node/acceptance/importers/samples` cover whole imports.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};

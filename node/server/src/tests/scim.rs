@@ -1,4 +1,4 @@
-//! Tests of provisioning with SCIM. `chaos-tests/counterparts/scim.py` runs a conformance suite.
+//! Tests of provisioning with SCIM. `node/acceptance/api/test_scim.py` runs a conformance suite.
 
 use policy::resources::Team;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
 //! Tests of how a node handles call reports from the SIP bridge, and of access control for calls. Tests with real SIP
-//! phones are in `chaos-tests/counterparts/voice`.
+//! phones are in `node/acceptance/voice`.
 
 mod audio;
 mod campaigns;

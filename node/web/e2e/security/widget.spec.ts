@@ -1,4 +1,4 @@
-// The security cases that need no browser are in `chaos-tests/counterparts/security`.
+// The security cases that need no browser are in `node/acceptance/security`.
 
 import { test as base, expect, type Page } from "../support";
 import { CustomerChat, checkPage, shopPage } from "../support/chat";

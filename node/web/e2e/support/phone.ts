@@ -1,4 +1,4 @@
-// Fixtures for the tests that the voice suite runs through `chaos-tests/counterparts/voice/harness/browser.py`.
+// Fixtures for the tests that the voice suite runs through `node/acceptance/voice/fixtures/browser.py`.
 
 import { type Browser, expect, type Page } from "@playwright/test";
 import { agentControls } from "./agent";
@@ -66,7 +66,7 @@ export const test = base.extend<{
         if (location.host) localStorage["kaiwa:audio-settings"] ??= '{"state":{"processing":false},"version":0}';
       });
       const page = await context.newPage();
-      await page.goto(`${await stack("cluster.address")}${path}#token=${await stack("token", name)}`);
+      await page.goto(`${await stack("cluster.url")}${path}#token=${await stack("token", name)}`);
       return phoneControls(page);
     });
     for (const browser of browsers) await browser.close();

@@ -1,5 +1,5 @@
 //! Tests with a scripted model. The script plays a model that obeys every instruction it reads, so these tests show
-//! what the server guarantees regardless. MCP, failover and a real model are in `chaos-tests/counterparts/ai_*.py`.
+//! what the server guarantees regardless. MCP, failover and a real model are in `node/acceptance/ai`.
 
 mod fixture;
 

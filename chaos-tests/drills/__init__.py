@@ -1,0 +1,1 @@
+"""Drills of cluster operations under load."""

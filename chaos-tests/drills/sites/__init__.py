@@ -1,0 +1,1 @@
+"""Drills of a standby site, in network namespaces. Requires root."""

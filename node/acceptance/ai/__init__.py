@@ -1,0 +1,1 @@
+"""Tests of the AI agent, suggestions and article search, with real models."""

@@ -1,0 +1,1 @@
+"""Tests of analytics, search and event streams against real servers."""

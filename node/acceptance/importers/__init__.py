@@ -1,0 +1,1 @@
+"""Tests of imports from other help desks, and of vCon exports."""

@@ -1,0 +1,1 @@
+"""Tests of bots, an online shop, translation and push notifications."""

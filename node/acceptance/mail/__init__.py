@@ -1,0 +1,1 @@
+"""Tests of the email channel, against fake and real mail servers."""

@@ -1,0 +1,1 @@
+"""Tests of the messaging channels, against simulated services and their official SDKs."""

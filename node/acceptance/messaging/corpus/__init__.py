@@ -1,0 +1,1 @@
+"""Measures the adapters against the webhook samples of public SDKs."""

@@ -1,0 +1,1 @@
+"""Tests of the Python and TypeScript SDKs, installed from their packages."""

@@ -1,0 +1,1 @@
+"""Tests of security and privacy from outside."""

@@ -1,0 +1,1 @@
+"""Tests of phone calls through Kamailio, rtpengine and the bridge."""

@@ -1,0 +1,1 @@
+"""Tests of the dashboards, alerts and runbooks against Prometheus."""
